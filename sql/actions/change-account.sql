@@ -1,13 +1,12 @@
--- Makes waiting jobs obey a change of their account (src/engine/io/accounts/account-jobs.ts). An account is one
--- customer at an upstream, named by a partition key. Its jobs wait in *lanes*, one for each queue and tenant.
+-- Makes waiting jobs obey a change of their account (src/engine/io/accounts/account-jobs.ts).
 --
 -- - New credentials: the API has answered 401 for `shop-7`, so Sluice has stopped its lanes. fn.publish_account resumes
 --   them.
 -- - New sizes of its rate limits: fn.outlast_sizes lets workers look at its lanes again.
 -- - A new address: fn.hold_sent_jobs keeps back the jobs that the old server may already have applied.
 --
--- A worker may have leased a job just before the change, and may still start that call for a short time (its *permit*).
--- So the first two functions return how long that can take, and their callers can wait for that time.
+-- A worker may have leased a job just before the change, and may still start that call within its permit. So the first
+-- two functions return how long that can take, and their callers can wait for that time.
 
 -- Runs after the change has committed. Waits for the claims that may have read the old account, resumes the lanes that
 -- the API had refused, and wakes the others. Returns how long the permits of those claims can last, in milliseconds.

@@ -1,7 +1,6 @@
--- Makes workers obey a changed upstream, queue or rate limit. A *claim*, the transaction that leases jobs, reads the
--- FIFO order, the limits and the pauses from a copy in `lane_groups`. That table has one row (a *group*) for each pair
--- of queue and upstream. Suppose that an operator adds a rate limit to the upstream `shop`.
--- src/engine/io/definitions/changes.ts then calls:
+-- Makes workers obey a changed upstream, queue or rate limit. A claim reads the FIFO order, the limits and the pauses
+-- from a copy in `lane_groups`. That table has one row for each group. Suppose that an operator adds a rate limit to
+-- the upstream `shop`. src/engine/io/definitions/changes.ts then calls:
 --
 -- - fn.publish_change before its commit, which copies the limit's name into the groups of `shop`;
 -- - fn.outlast_claims after it, which says how long calls that were leased under the old rules may still start;
@@ -59,9 +58,9 @@ create function fn.outlast_claims(p_upstreams text[]) returns int language sql a
    where g.upstream = any (p_upstreams);
 $$;
 
--- A claim can lease (*book*) a call for a later start. Returns the milliseconds until the last booked start, plus the
--- 40 by which it may be late (`permitMs`). It reads running jobs, because calls can also be booked just to space them
--- evenly. No rate window records those starts, and the spacing can end before they have come.
+-- A claim can book a call for a later start. Returns the milliseconds until the last booked start, plus the 40 by which
+-- it may be late (`permitMs`). It reads running jobs, because calls can also be booked just to space them evenly. No
+-- rate window records those starts, and the spacing can end before they have come.
 create function fn.bookings_last_ms(p_upstreams text[]) returns int language plpgsql as $$
 begin
   return 40 + fn.ms_until_booked((

@@ -1,6 +1,5 @@
--- The SQL functions of an *intake*, the transaction that stores a submitted batch (src/features/submit/store). Suppose
--- that a batch has items for the queue `default` and the upstream `shop`. Such a pair is a *group*, with a row in
--- `lane_groups`. Within it, the jobs of one tenant and partition key wait in one *lane*.
+-- The SQL functions of an intake (src/features/submit/store). Suppose that a batch has items for the queue `default`
+-- and the upstream `shop`. Such a pair has a row in `lane_groups`.
 --
 -- - fn.find_lane_groups returns what is needed to validate the items, such as the rate limits and whether `shop`
 --   requires an account.

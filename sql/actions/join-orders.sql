@@ -32,7 +32,7 @@ begin
      where o.job_id = p_jobs[i] and (o.order_id = r.order_id) is true;
     if found then moved := moved || p_jobs[i]; end if;
   end loop;
-  -- A replacement may now come before the job that was next for its key (the *head*), which must then wait again.
+  -- A replacement may now come before the head of its key, which must then wait again.
   if moved is not null then perform fn.return_to_order(moved); end if;
   -- A new job with `supersede` can make the job directly before it unnecessary.
   perform fn.supersede_jobs(fn.outdated_by(p_jobs));

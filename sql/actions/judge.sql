@@ -1,9 +1,9 @@
 -- Applies an upstream's corrected rules to stored responses, without a new call. For example, a new rule says that a
--- 200 with `"ok": false` is a failure, so some succeeded jobs become failed. A job can also become *held*: its outcome
--- is unknown, so it waits for a person's decision.
+-- 200 with `"ok": false` is a failure, so some succeeded jobs become failed. A job can also become held, if its outcome
+-- is unknown.
 --
--- src/features/failures/judge-jobs.ts reads fn.last_responses, and computes each job's new state, its *verdict*. It
--- then calls fn.lock_judged and fn.store_judged. The functions follow in that order, each after its helpers.
+-- src/features/failures/judge-jobs.ts reads fn.last_responses, and computes each job's new state. It then calls
+-- fn.lock_judged and fn.store_judged. The functions follow in that order, each after its helpers.
 
 -- The jobs of a batch's items with an index from p_from to below p_below, each job only once. Usually an item has
 -- created its job (`accepted`). A `duplicate` item repeats the key of an existing job. It counts only if that job

@@ -1,15 +1,15 @@
 -- Ends jobs that have expired, or whose batch is cancelled. Such a job is *called off*, and makes no further call.
 --
 -- Suppose that POST /orders has timed out, and a person then cancels the batch. The order may exist, so "cancelled"
--- could be untrue. If the upstream defines a search for the order (a *lookup*), the job first waits for this *last
--- lookup*, which can take several tries, for at most 20 hours. `jobs.asks_first` says that a lookup comes before any
--- further call, and `reconciliations` has the results. fn.expire_jobs and fn.settle call this file.
+-- could be untrue. If the upstream defines a lookup for the order, the job first waits for this last lookup, which can
+-- take several tries, for at most 20 hours. `jobs.asks_first` says that a lookup comes before any further call, and
+-- `reconciliations` has the results. fn.expire_jobs and fn.settle call this file.
 --
 -- Meanwhile, `expires_at` in `ready_jobs` or `parked_jobs` is only the time at which fn.expire_jobs checks again
 -- whether the job may wait. So claims need no special case for such a job, and it cannot wait for ever.
 
 -- The entry. Ends these locked jobs as `cancelled` or `expired`, except those that wait for their last lookup. An
--- expired job whose call may have taken effect does not end, but is *held*: it waits for a person's decision.
+-- expired job whose call may have taken effect does not end, but is held.
 create function fn.call_off(p_jobs uuid[], p_now timestamptz) returns void language plpgsql strict as $$
 declare
   waiting uuid[] := fn.wait_for_last_lookups(p_jobs, p_now);

@@ -63,7 +63,7 @@ begin
   v_now := fn.at_us(fn.clock_us());
 
   if v_running.job_id is not null then v_taken := fn.end_unanswered_lease(v_running, v_taken, v_now); end if;
-  -- End the job as succeeded, and store the client's report (the *receipt*).
+  -- End the job as succeeded, and store the client's receipt.
   perform fn.end_jobs(array[fn.new_done_job(job_id => v_job, state => 'succeeded', evidence => 'receipt', status => p_status,
       epoch => v_taken.epoch + 1, calls => v_taken.calls, attempts_used => v_taken.attempts_used,
       throttles => v_taken.throttles, first_sent_at => v_taken.first_sent_at)], v_now);
@@ -84,8 +84,8 @@ begin
   return query select v_job, true, 'succeeded';
 end $$;
 
--- Whether a receipt changes the result of an ended job. A call of this job, or of a job that it replaces, must have an
--- unknown effect (a *doubt*). The job must not have succeeded, or have been erased, replaced or superseded.
+-- Whether a receipt changes the result of an ended job. A call of this job, or of a job that it replaces, must be in
+-- doubt. The job must not have succeeded, or have been erased, replaced or superseded.
 create function fn.takes_receipt(d sluice.done_jobs) returns boolean language plpgsql stable as $$
 begin
   return d.state <> 'succeeded' and d.replaced_by is null and fn.erased_among(array[d.job_id]) is null

@@ -53,8 +53,8 @@ end $$;
 
 -- Replaces each job of p_old by the job of p_new at the same index, and cancels old jobs that wait. Returns the new
 -- jobs that are held for a person, because the old call may have taken effect.
--- p_lanes: the lanes in which the new jobs wait, one for each queue and account. They are opened to workers (*woken*)
--- only after the slow loop, because waking locks them until the commit.
+-- p_lanes: the lanes in which the new jobs wait, one for each queue and account. They are woken only after the slow
+-- loop, because waking locks them until the commit.
 create function fn.replace_jobs(p_old uuid[], p_new uuid[], p_lanes bigint[]) returns uuid[] language plpgsql as $$
 declare
   k_reason constant text := 'replaced_outcome_unknown';

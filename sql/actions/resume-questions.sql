@@ -1,12 +1,12 @@
 -- Lets jobs ask the API again at once, after a person has corrected the credentials or has resumed the calls. Suppose
--- that a job searches for an order whose POST has timed out, and the search gets a 401. Such a search, or a poll for
--- accepted work, is a *question* (sql/reports/refused-questions.sql). Its next try may be many minutes away.
+-- that a job searches for an order whose POST has timed out, and the search gets a 401. The next try of that question
+-- may be many minutes away (sql/reports/refused-questions.sql).
 --
 -- fn.resume_questions makes that try due now. It also appends a note to the stored error, so that reports show the
 -- refusal again only if the new try is refused too. Locked rows are skipped, because their jobs are about to move.
 
--- p_lanes: a lane is the jobs of one tenant and account in a queue. p_drops_tokens: also discard their OAuth access
--- tokens, because the person has changed something outside Sluice, such as the scopes of a grant.
+-- p_drops_tokens: also discard these lanes' OAuth access tokens, because the person has changed something outside
+-- Sluice, such as the scopes of a grant.
 create function fn.resume_questions(p_lanes bigint[], p_drops_tokens boolean) returns void language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare

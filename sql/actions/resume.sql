@@ -2,10 +2,9 @@
 -- (src/engine/io/jobs/stopped-lanes.ts is the main caller). Sluice suspends calls by itself in three tables, and this
 -- file resets their rows:
 --
--- - `stops`: the API has answered 401, so Sluice has stopped the *lane*, the jobs of one tenant and account in one
---   queue at that upstream.
--- - `targets`: the API has answered 429 or is down. So Sluice waits (a *cooldown*), or sends more slowly (a learned
---   *pace*). A row is for an upstream, a host, an account or a rate limit.
+-- - `stops`: the API has answered 401, so Sluice has stopped the lane.
+-- - `targets`: the API has answered 429 or is down. So Sluice waits for a cooldown, or has learned a slower pace. A row
+--   is for an upstream, a host, an account or a rate limit.
 -- - `tokens`: an OAuth token could not be fetched.
 --
 -- The cause may still be there, so the calls begin again with a single one.

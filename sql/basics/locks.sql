@@ -87,8 +87,7 @@ create function fn.try_lock_target(p_kind text, p_name text, p_scope text) retur
   select pg_try_advisory_xact_lock(7305010, hashtext(p_kind || p_name || chr(10) || p_scope))
 $$;
 
--- Taken to create a *lane group*, the row for one pair of queue and upstream, and when a person changes the state of
--- jobs.
+-- Taken to create a row of `lane_groups`, and when a person changes the state of jobs.
 create function fn.share_definitions() returns void language sql as $$
   select pg_advisory_xact_lock_shared(7305001)
 $$;
@@ -142,8 +141,8 @@ create function fn.try_lock_snapshot() returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305009)
 $$;
 
--- Taken by an *erasure*, which removes stored data on request, before any other lock. Otherwise, figures that are being
--- computed could store an erased error message again.
+-- Taken by an erasure, before any other lock. Otherwise, figures that are being computed could store an erased error
+-- message again.
 create function fn.lock_snapshot() returns void language sql as $$
   select pg_advisory_xact_lock(7305009)
 $$;

@@ -1,5 +1,5 @@
--- Besides submitting jobs, a program can call an API through Sluice's gateway and wait for the response. Such a *live
--- call* must obey the same rate limits as jobs. So it queues as a *ticket*: a row of `jobs` without a request. The
+-- Besides submitting jobs, a program can call an API through Sluice's gateway and wait for the response. Such a live
+-- call must obey the same rate limits as jobs. So it queues as a ticket, which has a row of `jobs` but no request. The
 -- request stays in the process that received it, so only that process can lease the ticket.
 --
 -- Tickets are marked by special values in the columns of a job, and this file makes and reads these values. For

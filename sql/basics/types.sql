@@ -2,24 +2,24 @@
 -- up when a function uses it. Many comments name the file that explains the type.
 --
 -- The parts follow in this order:
--- - fn.beat to fn.claimed serve the *claim*, the transaction that leases jobs to a worker (sql/claim/claim.sql).
--- - fn.outcome to fn.ended_charge serve the *settle*, the transaction that records how the calls ended.
+-- - fn.beat to fn.claimed serve the claim (sql/claim/claim.sql).
+-- - fn.outcome to fn.ended_charge serve the settle.
 -- - fn.waiting_job to fn.finding serve changes of state and reports.
 -- - The last block generates constructors, such as fn.new_gate.
 --
 -- Suppose that the tenant `acme` submits jobs to the queue `default`, for the account `shop-7` at the upstream `shop`.
--- These jobs wait in one *lane*. All lanes of `default` at `shop` are a *group*. A limit of `shop` allows 100 calls a
--- minute, and its counter (*window*) has counted 97. So it has *room* for 3, and a claim leases three jobs.
+-- These jobs wait in one lane. All lanes of `default` at `shop` are a group. A limit of `shop` allows 100 calls a
+-- minute, and its window has counted 97. So it has *room* for 3, and a claim leases three jobs.
 
--- While jobs wait for a rate limit, workers claim every `length_us`. Each claim *books* jobs: it leases them for a
--- later start, up to `lead_us` after the next claim is due (beat.sql).
+-- While jobs wait for a rate limit, workers claim every `length_us`. Each claim books jobs for a later start, up to
+-- `lead_us` after the next claim is due (beat.sql).
 create type fn.beat as (length_us int, lead_us int);
 
 -- A position in a lane, whose jobs are sorted by `rank`, and then by their order of submission (`seq`).
 create type fn.position as (rank int, seq bigint);
 
--- Where in its lane the next job comes from. Usually that is the front, but a *probe*, the single call that tests a
--- failing API, may need another job. If two rules differ, the later kind wins (fn.both_choices).
+-- Where in its lane the next job comes from. Usually that is the front, but a probe may need another job. If two rules
+-- differ, the later kind wins (fn.both_choices).
 create type fn.choice_kind as enum (
   'in_order',             -- the front
   'ask_each_lane',        -- only a few failing jobs must wait, so each lane checks whether it has another job
@@ -44,7 +44,7 @@ create type fn.choice as (
 );
 
 -- A *gate* says whether a lane, or a whole group, may start a call now, whatever it costs (gates.sql). A leased call
--- must leave within a short time, its *permit*, because the rate limit has already counted it.
+-- must leave within its permit, because the rate limit has already counted it.
 create type fn.gate as (
   calls bigint,           -- the calls that may still start
   permit_ms float8,       -- how long after its start time a call may leave; null: no rate limit applies
@@ -61,19 +61,18 @@ create type fn.gate as (
   write_gap_ms float8     -- … and the least such time if a call is late; null: none
 );
 
--- The even rate of calls (*pace*) that follows from the configured limits, in calls per second (stated-pace.sql).
+-- The pace that follows from the configured limits, in calls per second (stated-pace.sql).
 create type fn.stated_pace as (
   quota float8,           -- what the tightest limit allows
   fastest float8,         -- with the usual margin
   slowest float8          -- with the whole margin
 );
 
--- A *flow* is the lanes of one tenant in one group. Flows that need the same window take turns (virtual-time.sql). In
--- its turn, a flow gets a *visit*: one pass of the claim over its lanes.
+-- Flows that need the same window take turns (virtual-time.sql). In its turn, a flow gets a visit.
 create type fn.flow as (
   group_id int, tenant text, weight float8,
   lane_tenant text,       -- the column `tenant` of its lanes, which also encodes the next two fields (tickets.sql)
-  is_live boolean,        -- its lanes have no jobs, but *tickets*: calls that wait at Sluice's gateway
+  is_live boolean,        -- its lanes have no jobs, but tickets
   routed_from text,       -- the upstream in the URL of its live calls, if that is another one
   member int,             -- the index of its group in `members` of fn.contest
   contested text[],       -- the windows in which it takes turns
@@ -83,8 +82,8 @@ create type fn.flow as (
   gate fn.gate            -- why it cannot go on
 );
 
--- A lane that only its FIFO order or its pace delays, and for which a window keeps room (spaced-lanes.sql). A *virtual
--- time* measures how much a lane or flow has had so far, and the lowest goes first.
+-- A lane that only its FIFO order or its pace delays, and for which a window keeps room (spaced-lanes.sql). The lane or
+-- flow with the lowest virtual time goes first.
 create type fn.waiter as (
   flow fn.flow, lane_id bigint, virtual_time float8,
   next_at timestamptz,    -- when its next call can start …
@@ -125,8 +124,7 @@ create type fn.wait as (
   needs_call_to_end boolean     -- it waits for a call in flight to end
 );
 
--- A group that competes for slots and room in a fn.contest. Its weight is null if it could not be locked. A *target* is
--- the upstream or account that a 429 or an outage makes wait.
+-- A group that competes for slots and room in a fn.contest. Its weight is null if it could not be locked.
 create type fn.contender as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[],
   tracks_in_flight boolean,
@@ -153,7 +151,7 @@ create type fn.contest as (
   busy boolean, now_us bigint
 );
 
--- The slots that a claim offers to a group (offers.sql). To *prefetch* is to lease a job before a slot is free.
+-- The slots that a claim offers to a group (offers.sql).
 create type fn.offer as (id int, slots int, weight float8, may_prefetch boolean);
 
 -- The positions from one to another, including both (spans.sql).
@@ -182,14 +180,14 @@ create type fn.price as (
   is_too_large boolean    -- a window never has room for it
 );
 
--- What one job adds to a bulk call (*pack*): the only element of the array in its body.
+-- What one job adds to a pack: the only element of the array in its body.
 create type fn.pack_element as (
   key text,               -- null: the entry has no `key`
   outside text,           -- the body without the array
   bytes int               -- that it adds to a pack, with its comma
 );
 
--- The jobs of one bulk call (packs.sql). The first job is the *leader* of the others. A *sealed* pack must be repeated
+-- The jobs of one bulk call (packs.sql). The first job is the leader of the others. A sealed pack must be repeated
 -- unchanged. Without an id, it is an ordinary call.
 create type fn.pack as (
   id uuid, entry jsonb, is_sealed boolean, job_ids uuid[], other_jobs tid[], price fn.price,

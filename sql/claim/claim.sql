@@ -1,9 +1,8 @@
--- A *claim* picks the jobs that a worker may start, charges their rate limits, and leases them to that worker. Suppose
+-- A claim picks the jobs that a worker may start, charges their rate limits, and leases them to that worker. Suppose
 -- that a worker has 32 free slots, five jobs wait, and their limit of 100 calls a minute has counted 98. The claim
 -- returns two jobs, counts them, and says when the worker should claim again.
 --
--- fn.claim is the entry, and its helpers follow it. Jobs wait in *lanes*, one for each tenant, queue, upstream and
--- account. A *group* is all lanes of one queue at one upstream. The numbered folders have the steps:
+-- fn.claim is the entry, and its helpers follow it. The numbered folders have the steps:
 --
 --   1-due      makes scheduled jobs ready when their time has come. fn.claim then reads the groups that are due.
 --   2-slots    offers each of these groups a share of the worker's free slots.
@@ -15,8 +14,8 @@
 --   8-lease    moves the picked jobs to running_jobs after each visit. At the end, it returns them to the worker.
 --
 -- A claim is one statement, so the charges and the leases commit together. It skips rows that another claim has locked,
--- and reports that as `busy`. Only step 1 can wait for a lock. Lanes that are empty or must wait are *closed*, and
--- claims skip them, so a backlog makes no claim slower. docs/internals/architecture.md has the lock order and idioms.
+-- and reports that as `busy`. Only step 1 can wait for a lock. Lanes that are empty or must wait are closed, and claims
+-- skip them, so a backlog makes no claim slower. docs/internals/architecture.md has the lock order and idioms.
 
 -- Returns a row for each leased job, and a last row about the claim. Its caller, src/engine/io/claim/claim-jobs.ts,
 -- defines p_request as ClaimRequest.
@@ -60,8 +59,7 @@ begin
   if cardinality(due) = fn.max_groups() then v_claim := fn.leave_groups_for_later(v_claim, due, v_now); end if;
 
   -- The worker gets its jobs, and the time of its next claim.
-  -- A worker may *prefetch* jobs, which means to lease them before it has a free slot. This row says that their calls
-  -- have not started, so that they can simply return to their queue if the worker dies.
+  -- This row says that their calls have not started, so that they can simply return to their queue if the worker dies.
   if v_claim.has_prefetched then
     insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
@@ -99,8 +97,8 @@ $$;
 -- it reads the lease anew if it has waited for the lock of a migration.
 create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql as $$
 declare
-  -- Only for requests that wait at Sluice's HTTP gateway: each has a *ticket*, which a claim takes like a job. Tickets
-  -- need no slots, because the gateway bounds its open calls. This number only bounds one claim.
+  -- A claim takes the ticket of a live call like a job. Tickets need no slots, because the gateway bounds its open
+  -- calls. This number only bounds one claim.
   k_max_tickets constant int := 2048;
   v_claim fn.claim_state;
 begin

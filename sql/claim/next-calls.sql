@@ -1,11 +1,10 @@
 -- Predicts an upstream's next calls, so that a worker can open their connections early
--- (src/engine/worker/connect-ahead.ts). Suppose that calls are spaced a second apart (a *pace*), and a handshake takes
--- 300 ms. The worker asks which calls will start within about that time, and gets the delay and address of each. The
--- prediction reads the rate limits and the waiting jobs as a claim would, but it leases no job and charges no limit.
+-- (src/engine/worker/connect-ahead.ts). Suppose that a pace spaces calls a second apart, and a handshake takes 300 ms.
+-- The worker asks which calls will start within about that time, and gets the delay and address of each. The prediction
+-- reads the rate limits and the waiting jobs as a claim would, but it leases no job and charges no limit.
 --
 -- If every replica connected for that one call, all connections but one would be wasted. So the worker also *reserves*
 -- the upstream for 500 ms: no other worker claims its jobs (fn.serve_flow) or connects for them.
--- A *group* is the jobs of one queue at the upstream, and a *lane* is the group's jobs of one tenant and account.
 --
 -- The entry is fn.reserve_next_calls. It sorts the lanes (fn.lanes_in_turn), and deals calls out to them
 -- (fn.next_calls) as far as the limits allow (fn.room_ahead).

@@ -65,7 +65,7 @@ language sql stable as $$
    group by p.by, p.name
 $$;
 
--- A *group* is the jobs of one queue at one upstream. Returns the groups to which any of these limits applies.
+-- Returns the groups to which any of these limits applies.
 create function fn.groups_under(p_limits text[]) returns int[] language plpgsql stable as $$
 begin
   return fn.groups_under_rules(array(select r from sluice.rate_limits r where r.name = any (p_limits)));

@@ -1,6 +1,6 @@
 -- Notices that the database's clock was set back, and repairs the stored times that then lie in the future. Suppose
 -- that the clock jumps from 10:00 to 9:00. A rate limit that reopens at 10:01 would block its calls for 61 minutes
--- instead of one. So would the wait after a 429 (a *cooldown*), and the time of the next evenly spaced call (a *pace*).
+-- instead of one. So would a cooldown, and the time of a pace's next call.
 --
 -- A background task compares the clock with the latest time that it has stored in `clock_reading`, so workers need no
 -- check when they lease jobs. That time stays until the repair has ended, so another process finishes the repair after
@@ -39,9 +39,9 @@ begin
   if not found then return; end if;
   has_more := fn.set_back_windows(fn.us_of(v_soon), p_max) or fn.set_back_targets(v_soon, v_latest, p_max);
   if has_more then return; end if;
-  -- All times are repaired. Workers still skip the queues of jobs (*lanes*, and their *groups*) that were marked as
-  -- waiting until an old time, so this wakes them all (sql/lanes/wake.sql). It first waits for the transactions that
-  -- are leasing jobs, because one that has read the old times could mark a lane again.
+  -- All times are repaired. Workers still skip the lanes and groups that were marked as waiting until an old time, so
+  -- this wakes them all (sql/lanes/wake.sql). It first waits for the transactions that are leasing jobs, because one
+  -- that has read the old times could mark a lane again.
   perform fn.pass_upstreams(array(select distinct g.upstream::text from sluice.lane_groups g));
   perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.closed_by <> 'empty'));
   update sluice.lane_groups x
@@ -56,8 +56,7 @@ begin
   seconds := round(date_part('epoch', v_latest - v_now));
 end $$;
 
--- Repairs the counters (*windows*) of rate limits, and returns whether any was ahead. A locked one is left to the next
--- step.
+-- Repairs the windows of rate limits, and returns whether any was ahead. A locked one is left to the next step.
 create function fn.set_back_windows(p_soon_us bigint, p_max int) returns boolean language plpgsql as $$
 declare
   w sluice.rate_windows;

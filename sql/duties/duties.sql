@@ -31,7 +31,7 @@ create function fn.due_in_ms(p_at timestamptz, p_now timestamptz) returns int la
               when p_at - interval '10 seconds' < p_now then ceil(date_part('epoch', p_at - p_now) * 1000)::int end
 $$;
 
--- When a job, an ordering key or a queue next needs a *claim*, the statement that leases jobs to a worker.
+-- When a job, an ordering key or a queue next needs a claim.
 create function fn.claim_due_at() returns timestamptz language plpgsql as $$
 begin
   -- `origin` shows that the database may have been restored or has failed over (sql/actions/restored.sql). A claim must

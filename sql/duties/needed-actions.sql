@@ -1,8 +1,8 @@
 -- Finds the batches that cannot finish without a person, and the reasons, so that their submitters get a `needs_action`
 -- callback (src/features/submit/callbacks.ts). A batch needs a person in these cases:
 --
--- - A job is *held*: for example, its POST has timed out, and a person must decide whether to repeat it.
--- - The API refuses the OAuth token, or refuses all calls of an account, as with a 401. Sluice then *stops* the lane in
+-- - A job is held: for example, its POST has timed out, and a person must decide whether to repeat it.
+-- - The API refuses the OAuth token, or refuses all calls of an account, as with a 401. Sluice then stops the lane in
 --   which these jobs wait.
 -- - Only jobs that keep failing are left (sql/reports/only-failing.sql).
 --

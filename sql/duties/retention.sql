@@ -1,7 +1,7 @@
 -- Deletes old batches and jobs after SLUICE_RETENTION_DAYS, and idempotency keys after SLUICE_KEY_RETENTION_DAYS. With
 -- 30 and 90 days, a batch and its jobs are deleted 30 days after the last job has ended. Each key stays until day 90,
--- with a *receipt*: a short record of the result. With 30 and 7 days, the keys go first. If a client submits a key of
--- the batch again, both periods start anew (`renewed_at`, sql/actions/renew-batches.sql).
+-- with a receipt. With 30 and 7 days, the keys go first. If a client submits a key of the batch again, both periods
+-- start anew (`renewed_at`, sql/actions/renew-batches.sql).
 --
 -- src/features/retention/retention.ts lists candidates with fn.old_batches, and takes three steps in each round:
 -- 1. fn.retire_batches deletes the rows of ended batches, and fn.delete_items deletes their items and jobs.

@@ -1,8 +1,7 @@
 -- A safety net for lost wake-ups, which a background task runs (src/engine/io/claim/sweep.ts).
 --
--- Jobs wait in *lanes*, one for each queue, upstream, tenant and partition key. The lanes of one queue and upstream are
--- a *group*. If a lane or group cannot send, a *claim* (the transaction that leases jobs) marks it as closed. Later
--- claims skip it until its `opens_at`, or until another transaction wakes it (sql/lanes/wake.sql).
+-- If a lane or group cannot send, a claim marks it as closed. Later claims skip it until its `opens_at`, or until
+-- another transaction wakes it (sql/lanes/wake.sql).
 --
 -- Suppose that a lane is closed until 10:05, its limit is raised at 10:00, and a bug loses the wake-up. The lane is
 -- then a *stall*: it stays closed for over a second more, although a job could start. fn.sweep_stalls repeats the tests

@@ -52,8 +52,8 @@ begin
    where c.job_id = any (v_jobs);
 end $$;
 
--- When retention deletes a job, a short record of its result can stay (a *receipt*). This erases up to p_max such
--- receipts of jobs that ended before p_before, and returns how many. Index used: receipts_erasable.
+-- When retention deletes a job, its receipt can stay. This erases up to p_max such receipts of jobs that ended before
+-- p_before, and returns how many. Index used: receipts_erasable.
 create function fn.erase_old_receipts(p_before timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
@@ -73,7 +73,7 @@ begin
   return cardinality(v_jobs);
 end $$;
 
--- When a job ended, or when a person dismissed it while it waited for a decision (was *held*); null: neither.
+-- When a job ended, or when a person dismissed it while it was held; null: neither.
 create function fn.finished_at(p_job uuid) returns timestamptz language plpgsql stable as $$
 begin
   return coalesce((select d.ended_at from sluice.done_jobs d where d.job_id = p_job),

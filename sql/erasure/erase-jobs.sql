@@ -64,7 +64,7 @@ begin
   perform from sluice.parked_jobs p where p.job_id = any (v_all) and p.state = 'held' order by p.job_id for update;
 end $$;
 
--- A *receipt* is a short record of a job's result, which can outlast the job.
+-- A receipt can outlast the job.
 create function fn.erase_receipts(p_jobs uuid[], p_now timestamptz) returns void language plpgsql as $$
 begin
   update sluice.receipts r set excerpt = null, sha256 = null, note = null, erased_at = p_now

@@ -1,7 +1,7 @@
 -- Keeps personal data from coming back after a job was erased (erase-jobs.sql). Suppose that a worker loses its lease
 -- during a call, the job is erased, and the worker then stores the late response. fn.erase_late_outcomes erases that
--- response in the same transaction (a *settle*, sql/settle). The other functions guard a label, an uploaded file and a
--- callback that arrive late (src/engine/io/jobs/after-erasure.ts).
+-- response in the same settle. The other functions guard a label, an uploaded file and a callback that arrive late
+-- (src/engine/io/jobs/after-erasure.ts).
 --
 -- Each writer takes a lock that the erasure takes too, and looks for erased jobs only then. So either the writer sees
 -- the erasure, or the erasure sees what was written. A usual settle, and a submission of new jobs, call nothing here.

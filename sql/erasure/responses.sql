@@ -2,9 +2,9 @@
 -- `attempts`, a long body in `answers`, and the response to a search or a poll in `reconciliations`. If a response such
 -- as a 401 or a 429 has made Sluice suspend its calls, `stops` or `targets` quotes it too.
 --
--- Suppose that jobs A and B went out in one bulk call (a *pack*), and A is erased. If B has stored the whole response,
--- that copy may have A's data, so it is erased too. If B has stored only its own entry in the response's list of
--- results (its *element*; the attempt then has a `pack_list`), B keeps that entry and loses only the headers.
+-- Suppose that jobs A and B went out in one pack, and A is erased. If B has stored the whole response, that copy may
+-- have A's data, so it is erased too. If B has stored only its own element of the response's list of results (the
+-- attempt then has a `pack_list`), B keeps that element and loses only the headers.
 
 create function fn.erase_responses(p_jobs uuid[]) returns void language plpgsql strict as $$
 declare

@@ -1,7 +1,7 @@
 -- Detects that a batch has ended, so that its callback can be sent (src/features/submit/store/callback-rows.ts). To
 -- count 100,000 jobs each time one of them ends would be too slow. So the batch's row in `batch_ends` names one
 -- unfinished job, such as that of the last item, and has the state `waiting`. When that job ends, the row becomes
--- `due`. A background *check* then picks another unfinished job, or finds none and sets `ended`. When the callback is
+-- `due`. A background task then picks another unfinished job, or finds none and sets `ended`. When the callback is
 -- stored, the row is deleted or becomes `reported`.
 --
 -- A transaction that ends jobs only appends their ids to `batch_changes`, so it waits for no lock. One check runs at a
@@ -84,8 +84,8 @@ begin
   if v_changes = 0 then return 0; end if;
   update sluice.batch_ends e set state = 'due', waits_for = null where e.waits_for = any (v_ended);
   -- A check searches from the last item downwards, and `below` is how far it has come. It must begin again if jobs were
-  -- retried, or if a batch that is submitted in parts (a *stream*) was closed. A batch whose end is already reported
-  -- begins again only for a retry. The new `version` tells fn.note_batch_end about it.
+  -- retried, or if a streamed batch was closed. A batch whose end is already reported begins again only for a retry.
+  -- The new `version` tells fn.note_batch_end about it.
   v_batches := array(select e.batch_id from sluice.batch_ends e where e.batch_id = any (v_batches) and e.state <> 'reported')
             || array(select fn.batches_of_jobs(v_retried));
   update sluice.batch_ends e set state = 'due', waits_for = null, below = null, version = e.version + 1

@@ -1,6 +1,6 @@
--- Decides whether a job is *in doubt*: one of its calls may have taken effect, and no evidence has decided that. For
--- example, POST /orders times out, so the order may exist. A search that finds no such order ends the doubt. A cancel,
--- an expiry, a dismissal, a retry, the refusal of a later call and a changed definition do not.
+-- Decides whether a job is in doubt. For example, POST /orders times out, so the order may exist. A search that finds
+-- no such order ends the doubt. A cancel, an expiry, a dismissal, a retry, the refusal of a later call and a changed
+-- definition do not.
 --
 -- The entry is fn.own_doubt. It derives the doubt from the stored calls (`attempts`) and searches (`reconciliations`),
 -- because every release writes those, and a success needs no further write. It returns null, or one of two grades:
@@ -34,10 +34,10 @@ create function fn.calls_without_evidence(p_job uuid) returns setof sluice.attem
   select a.*
     from sluice.attempts a
    where a.job_id = p_job
-     -- A later search (a *lookup*) decides the call if it finds no record or a failed one.
+     -- A later lookup decides the call if it finds no record or a failed one.
      and (select true from sluice.reconciliations q
            where q.job_id = a.job_id and q.epoch > a.epoch and q.verdict in ('absent', 'failed') limit 1) is null
-     -- Only for a bulk call (a *pack*): so does its repeat, if that response lists the job.
+     -- Only for a pack: so does its repeat, if that response lists the job.
      and (select true from sluice.attempts b
            where b.job_id = a.job_id and b.number > a.number and b.pack_id = a.pack_id and b.pack_list is not null
              and a.pack_id is not null  -- spares other calls the read
@@ -75,8 +75,7 @@ end $$;
 -- treat the grades differently. Only this file compares them.
 --
 -- The table is only for reference when you change one of these features. A call is *unsafe* if its repeat could act
--- twice, as with a POST (effects.sql). A *held* job waits for a person. A *seal* makes jobs repeat a bulk call
--- unchanged.
+-- twice, as with a POST (effects.sql).
 --
 --   feature                    | asks                   | `unknown`                  | `error`
 --   ---------------------------+------------------------+----------------------------+------------------------------

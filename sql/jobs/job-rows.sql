@@ -33,7 +33,7 @@ begin
   return (select p.state from sluice.parked_jobs p where p.job_id = p_job) is not distinct from 'held';
 end $$;
 
--- Whether a job has ended or is deleted, or a person has set it aside (*dismissed* it) while it was held.
+-- Whether a job has ended or is deleted, or a person has dismissed it while it was held.
 create function fn.blocks_nothing(p_job uuid) returns boolean language plpgsql stable strict as $$
 begin
   return exists (select from sluice.done_jobs d where d.job_id = p_job)
@@ -71,8 +71,8 @@ create function fn.ends_of_batch(p_batch uuid, out first_id uuid, out last_id uu
 language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 begin
-  -- Reads the first and last job by `item_index`. The jobs of a batch that is submitted in parts (a *stream*) have the
-  -- index -1, so they are read by id.
+  -- Reads the first and last job by `item_index`. The jobs of a streamed batch have the index -1, so they are read by
+  -- id.
   select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1],
          -- A job with `supersede` takes the place of an older job, and so its lower `seq`. The first and the last job
          -- then do not bound the others, so both bounds are widened.

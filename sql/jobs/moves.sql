@@ -1,4 +1,4 @@
--- An upstream or an account *moves* if its base_url or its idempotency header changes (`target_changed_at`). The new
+-- An upstream or an account moves if its base_url or its idempotency header changes (`target_changed_at`). The new
 -- server knows nothing of earlier calls, so it cannot detect a repeat or say whether a call took effect. A mistaken
 -- move is often undone, so each row keeps its `former_addresses`: after A → B → A, Sluice can ask about a call to A.
 

@@ -1,4 +1,4 @@
--- Repairs the URL at which a job polls for work that the API has accepted (an *operation*, see operations.sql).
+-- Repairs the URL at which a job polls for an operation (operations.sql).
 --
 -- Suppose that an API answers 202 with {"taskUid": 7}, and the upstream's rule has the `follow.get` "/task/{/taskUid}".
 -- The job polls /task/7 and gets 404, so a person corrects the rule to "/tasks/{/taskUid}". The call must not be sent

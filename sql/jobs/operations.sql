@@ -1,14 +1,14 @@
 -- Keeps track of work that an API accepts now and finishes later. For example, a POST gets a 202 with {"taskUid": 7},
--- and the job then polls GET /tasks/7 until the task has ended. That task is an *operation*, and the job *follows* it.
--- Meanwhile, each lease of the job is for a poll instead of a call, and the job neither expires nor counts as failing.
--- This file stores and reads `jobs.operation`; src/engine/decisions/operations decides what a response means.
+-- and the job then polls GET /tasks/7 until the task has ended. We say that the job *follows* the operation. Meanwhile,
+-- each lease of the job is for a poll instead of a call, and the job neither expires nor counts as failing. This file
+-- stores and reads `jobs.operation`; src/engine/decisions/operations decides what a response means.
 --
 -- The response to the last poll replaces the 202 in the attempt of the POST. So code that reads or erases a job's
 -- response finds the final one in the usual place.
 
 -- The first step of fn.settle, which stores the outcomes of a worker's requests. An outcome with `operation` begins an
--- operation, and one with `concludes` ends it. If an ended operation belongs to a bulk call (*pack*), this returns the
--- pack's other jobs (null: none). One of them may be erased, and the final response must not bring its data back.
+-- operation, and one with `concludes` ends it. If an ended operation belongs to a pack, this returns the pack's other
+-- jobs (null: none). One of them may be erased, and the final response must not bring its data back.
 create function fn.settle_operations(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns uuid[]
 language plpgsql as $$
 declare
@@ -80,8 +80,8 @@ create function fn.failing_before(p jsonb, p_retried timestamptz) returns timest
   select greatest(coalesce(p ->> 'failingSince', p ->> 'acceptedAt')::timestamptz, p_retried)
 $$;
 
--- Whether any job of one account at an upstream waits for its operation. p_lane is one of the account's *lanes*, which
--- hold its jobs for each queue and tenant. Such a job is parked until its next poll, ready for it, or polling.
+-- Whether any job of one account at an upstream waits for its operation. p_lane is one of the account's lanes. Such a
+-- job is parked until its next poll, ready for it, or polling.
 create function fn.has_open_operations(p_lane bigint) returns boolean language plpgsql stable as $$
 declare
   -- Jobs that follow are among the oldest of their lane.

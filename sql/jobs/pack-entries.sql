@@ -1,6 +1,5 @@
--- A *pack* is one call to a bulk endpoint for many jobs. These functions say whether a job can join one: it must match
--- an *entry* in the list `packs` of its upstream, and the array in its body must have exactly one *element*, as in
--- {"records": [{"id": 7}]}. sql/claim/7-take/packs.sql forms the packs.
+-- Says whether a job can join a pack: it must match an *entry* in the list `packs` of its upstream, and the array in
+-- its body must have exactly one *element*, as in {"records": [{"id": 7}]}. sql/claim/7-take/packs.sql forms the packs.
 
 -- An upstream's entries. null: it has none, or the queue is FIFO.
 create function fn.pack_entries(p_upstream jsonb, p_is_fifo boolean) returns jsonb language sql immutable as $$

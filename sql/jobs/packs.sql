@@ -1,9 +1,8 @@
--- Small helpers for jobs that were sent together in one call to a bulk endpoint. Such a call is a *pack*, and the other
--- jobs in it are a job's *mates*. The code that stores outcomes, retries jobs and deletes old jobs uses these
--- helpers.
+-- Small helpers for jobs that were sent together in one call to a bulk endpoint. The other jobs in such a pack are a
+-- job's *mates*. The code that stores outcomes, retries jobs and deletes old jobs uses these helpers.
 --
 -- Suppose that 50 jobs go out in one POST, which times out. The API may have applied it, and would recognise only the
--- same body under the same idempotency key. So the pack is *sealed*: its jobs get its id in `sealed_pack`, and may only
+-- same body under the same idempotency key. So the pack is sealed: its jobs get its id in `sealed_pack`, and may only
 -- be sent again together (sql/claim/7-take/sealed-packs.sql). If the API instead refuses the POST because of one bad
 -- record, the jobs can be tried in smaller packs, whose size `pack_cap` limits.
 

@@ -56,7 +56,7 @@ begin
 end $$;
 
 -- Whether a job's address, key header and key format are known to be the same as at p_since. A change of one of them is
--- a *move* (moves.sql). Unlike fn.has_moved, this needs no row of `lanes`, which may be deleted once a job has ended.
+-- a move (moves.sql). Unlike fn.has_moved, this needs no row of `lanes`, which may be deleted once a job has ended.
 create function fn.has_same_target(p_job uuid, p_since timestamptz) returns boolean language plpgsql stable as $$
 declare
   job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);

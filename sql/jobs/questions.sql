@@ -1,8 +1,7 @@
--- Stores and reads the GETs with which a job asks the API about its earlier call. These *questions* are of two kinds:
+-- Stores and reads the GETs with which a job asks the API about its earlier call. These questions are of two kinds:
 --
--- - A *lookup*: POST /orders has timed out, so the job asks GET /orders?reference=A17 whether the order exists.
--- - A *poll*: the POST has got a 202, so the job asks GET /tasks/7 whether the accepted work (an *operation*) has
---   ended.
+-- - A lookup: POST /orders has timed out, so the job asks GET /orders?reference=A17 whether the order exists.
+-- - A poll: the POST has got a 202, so the job asks GET /tasks/7 whether the operation has ended.
 --
 -- fn.record_questions stores each response as a row of `reconciliations`, with a `verdict` such as `applied`, `absent`
 -- or `unclear`. The other functions read the facts for a lookup, and the responses for reports. A job's `epoch` grows
@@ -10,8 +9,7 @@
 
 -- A step of fn.settle, which stores a worker's outcomes. It stores the responses to questions, and `jobs.asks_first`,
 -- which says that the job sends a question next instead of its call.
--- Only for a bulk call (*pack*): its jobs share one poll. The first job, the *leader*, sends it; the others have
--- `rides` set.
+-- Only for a pack: its jobs share one poll. The leader sends it; the others have `rides` set.
 create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[]) returns void language plpgsql as $$
 begin
   insert into sluice.reconciliations (

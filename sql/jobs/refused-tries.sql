@@ -1,7 +1,7 @@
 -- Finds the jobs that cannot learn the result of their call, because the API refuses their GETs. For example, POST
--- /orders has timed out, and the job searches for the order (a *lookup*). But the token may only write, so each search
--- gets a 401. The polls for work that the API has accepted can be refused in the same way. Lookups and polls are both
--- called *questions* (questions.sql), and each such GET is a *try*.
+-- /orders has timed out, and the job sends a lookup for the order. But the token may only write, so each search gets a
+-- 401. The polls for work that the API has accepted can be refused in the same way. Each GET of a question
+-- (questions.sql) is a *try*.
 --
 -- A job counts if its latest try got a 401, or matched a `stop` rule of the upstream. sql/reports/refused-questions.sql
 -- reports these jobs, and sql/actions/resume-questions.sql lets them try again.
@@ -15,8 +15,8 @@ language plpgsql stable set sluice.plan = 'lookups generic' as $$
 begin
   return query
     with asking as materialized (
-      -- The jobs of a bulk call (*pack*) share one poll, and only one of them stores each try. So they form one row
-      -- here, and any other job has its own row.
+      -- The jobs of a pack share one poll, and only one of them stores each try. So they form one row here, and any
+      -- other job has its own row.
       select (j.operation ->> 'pack')::uuid as pack, j.lane_id, array_agg(j.id) as jobs, max(j.retried_at) as retried_at
         from sluice.jobs j where j.id = any (p_jobs) and j.asks_first
        group by 1, 2, case when j.operation ->> 'pack' is null then j.id end),

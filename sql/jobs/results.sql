@@ -2,7 +2,7 @@
 -- position and its random *tag* (the column `mark`), so a cursor from before a restore fits no newer entry.
 --
 -- Transactions commit in any order, so a reader of a plain sequence could pass a number that is not committed yet.
--- Therefore a transaction that ends jobs only *notes* them in `new_results`. Readers and retention then call
+-- Therefore a transaction that ends jobs only notes them in `new_results`. Readers and retention then call
 -- fn.number_results, which gives positions to the committed notes under one lock, and waits for no such transaction.
 
 -- Notes these jobs, and returns the id of the first note. states.sql stores that id with the jobs. A job can end again

@@ -1,4 +1,4 @@
--- Decides which kind of request a worker sends for a job that it has leased. This is the *step* of the lease (`Step` in
+-- Decides which kind of request a worker sends for a job that it has leased. This is the step of the lease (`Step` in
 -- src/engine/model/jobs/job.ts). It is stored with the lease, because the upstream's definition may change meanwhile.
 --
 --   call     the job's own request, such as POST /orders; the usual case

@@ -2,7 +2,7 @@
 -- from `ready_jobs` or `parked_jobs` (scheduled, held for a person, or blocked by an ordering key), and returns them as
 -- values. The caller must pass these to fn.park, fn.end_jobs or fn.make_ready (states.sql) in the same transaction.
 
--- Takes parked jobs first, in a separate statement, so that it misses no job that becomes ready meanwhile. A *follower*
+-- Takes parked jobs first, in a separate statement, so that it misses no job that becomes ready meanwhile. A follower
 -- of a FIFO run waits too, although it is leased (fifo-run.sql). Its rate limits keep its charge.
 create function fn.take_waiting(p_jobs uuid[]) returns fn.waiting_job[] language plpgsql as $$
 declare
@@ -93,8 +93,7 @@ begin
   perform fn.park(parked);
 end $$;
 
--- Ends all jobs in one state, and returns their ids. A *ticket*, the placeholder job of a call that waits at the
--- gateway, gets no row in `done_jobs` (sql/basics/tickets.sql).
+-- Ends all jobs in one state, and returns their ids. A ticket gets no row in `done_jobs` (sql/basics/tickets.sql).
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
@@ -110,8 +109,8 @@ begin
   return ids;
 end $$;
 
--- Workers skip a queue of jobs (a *lane*) whose first job cannot start. This makes them look at the lanes of these
--- removed jobs again, because the next jobs may be able to start (sql/lanes/wake.sql).
+-- Workers skip a lane whose first job cannot start. This makes them look at the lanes of these removed jobs again,
+-- because the next jobs may be able to start (sql/lanes/wake.sql).
 create function fn.wake_lanes_of(p_jobs fn.waiting_job[]) returns void language plpgsql as $$
 begin
   perform fn.wake_lanes(array(select distinct j.lane_id from unnest(p_jobs) j));

@@ -1,4 +1,4 @@
--- Builds and combines *gates*. A gate is one rule's verdict on some waiting jobs: how many calls may start now, or else
+-- Builds and combines gates. A gate is one rule's verdict on some waiting jobs: how many calls may start now, or else
 -- why none may, and until when. A claim asks each rule for a gate (sql/claim/5-gates), and obeys their combination.
 --
 -- Suppose that a Retry-After forbids calls until 12:00:30, and the even spacing of calls until 12:00:01. fn.both
@@ -67,9 +67,9 @@ create function fn.recheck_at(p_now timestamptz) returns timestamptz language sq
   select p_now + interval '100 milliseconds'
 $$;
 
--- A claim marks jobs that must wait as *closed*, and later claims skip them (wake.sql). If another transaction is
--- opening them at that moment, its wake-up may be lost. So the claim closes them only until this time. Under a limit on
--- calls in flight, the other transaction usually ends a call and frees room with its commit, so the time is short.
+-- A claim marks jobs that must wait as closed, and later claims skip them (wake.sql). If another transaction is opening
+-- them at that moment, its wake-up may be lost. So the claim closes them only until this time. Under a limit on calls
+-- in flight, the other transaction usually ends a call and frees room with its commit, so the time is short.
 create function fn.recheck_after_waker(p_gate fn.gate, p_now timestamptz) returns timestamptz language sql stable as $$
   select case when p_gate.closed_by = 'in_flight' then p_now + interval '4 milliseconds' else fn.recheck_at(p_now) end
 $$;

@@ -1,10 +1,10 @@
--- Reads and creates lanes. A *lane* is the jobs of one tenant, queue, upstream and account. Lanes take turns, so that
--- an account with a million jobs does not delay one with ten. A lane's `virtual_time` grows by the cost of each claimed
--- job. If a tenant's lanes are at 40 and 70, the one at 40 is the *front* and goes next, and a new lane joins at the
--- *back*, at 70. Claims serve only *open* lanes, whose `closed_by` is null (wake.sql).
+-- Reads and creates lanes. Lanes take turns, so that an account with a million jobs does not delay one with ten. A
+-- lane's `virtual_time` grows by the cost of each claimed job. If a tenant's lanes are at 40 and 70, the one at 40 is
+-- the *front* and goes next, and a new lane joins at the *back*, at 70. Claims serve only open lanes, whose `closed_by`
+-- is null (wake.sql).
 --
--- The first functions read that order for claims, within a *group*: the lanes of one queue at one upstream. Then
--- fn.lock_or_make_lanes finds the lanes for submitted jobs. Small helpers come last.
+-- The first functions read that order for claims, within a group. Then fn.lock_or_make_lanes finds the lanes for
+-- submitted jobs. Small helpers come last.
 --
 -- Several indexes of `lanes` begin with the group. So a function that reads a group's first lanes forbids sorts.
 -- Otherwise a plan from a time of few lanes could take the smallest index, and read all lanes of the group.

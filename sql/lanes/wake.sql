@@ -1,6 +1,5 @@
--- Keeps claims from reading jobs that cannot start. Jobs wait in *lanes*, one for each tenant and account. The lanes of
--- one queue at one upstream are a *group*. If a rate limit is full until 12:01, a claim *closes* the lane or group:
--- `closed_by` is `window`, and `opens_at` is 12:01. Claims skip it until then. If an admin raises the limit at
+-- Keeps claims from reading jobs that cannot start. If a rate limit is full until 12:01, a claim *closes* the lane or
+-- group: `closed_by` is `window`, and `opens_at` is 12:01. Claims skip it until then. If an admin raises the limit at
 -- 12:00:30, that change opens the lane early, or *wakes* it. That is safe, because each claim checks the limits again.
 --
 -- The functions that open come first: fn.wake_lanes for a change of a lane's jobs, and fn.wake_all for a change of the
@@ -10,8 +9,8 @@
 -- lock of their groups. A claim closes for longer than a moment only if it got the conflicting locks before it decided.
 -- sql/duties/stalls.sql finds wake-ups that were lost all the same.
 
--- Wakes these lanes and their groups, except from a *cooldown*: the wait after a response such as a 429. A lane that
--- looks open is locked all the same, because a claim may be closing it.
+-- Wakes these lanes and their groups, except from a cooldown. A lane that looks open is locked all the same, because a
+-- claim may be closing it.
 -- p_rivals: more groups to wake. They share a rate limit with these lanes, and may wait for quota that has become free.
 create function fn.wake_lanes(p_lanes bigint[], p_rivals int[] default null) returns void language plpgsql
 set sluice.plan = 'lookups' as $$

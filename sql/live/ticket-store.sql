@@ -1,7 +1,7 @@
--- Lets calls through the gateway (*live* calls) share the rate limits with jobs. Suppose that a client sends a request
--- to the gateway while the limit is used up. The process keeps the request in memory, and queues a *ticket* for it: a
--- job without a request, which only that process may claim (sql/basics/tickets.sql). Once it has claimed the ticket, it
--- sends the request. A waiting ticket is a row of `ready_jobs`, and expires unless the process renews it.
+-- Lets live calls share the rate limits with jobs. Suppose that a client sends a request to the gateway while the limit
+-- is used up. The process keeps the request in memory, and queues a ticket for it, which only that process may claim
+-- (sql/basics/tickets.sql). Once it has claimed the ticket, it sends the request. A waiting ticket is a row of
+-- `ready_jobs`, and expires unless the process renews it.
 --
 -- fn.post_tickets writes tickets, fn.read_prospects says why they still wait, and fn.delete_tickets cleans up. The
 -- caller, src/engine/io/live/ticket-store.ts, has the types `NewTicket` and `LaneProspects`.
@@ -44,8 +44,8 @@ begin
   return lost;
 end $$;
 
--- Stores a ticket, and returns its *lane*: the queue of tickets of one tenant and account. A call can post its ticket
--- again, which then keeps its position and its attempts.
+-- Stores a ticket, and returns its lane. A call can post its ticket again, which then keeps its position and its
+-- attempts.
 create function fn.add_ticket(p_group int, p_fields jsonb, p_expires timestamptz) returns bigint language plpgsql as $$
 declare
   v_tenant text := fn.live_tenant(p_fields ->> 'tenant', p_fields ->> 'routedFrom');
@@ -87,8 +87,8 @@ begin
      group by j.lane_id;
 end $$;
 
--- The rate limits whose counters (*windows*) lack room for this ticket, and until when. `until` is infinity if it can
--- never fit. `isSure` is false if a call in flight may report a lower cost, which makes room earlier.
+-- The rate limits whose windows lack room for this ticket, and until when. `until` is infinity if it can never fit.
+-- `isSure` is false if a call in flight may report a lower cost, which makes room earlier.
 create function fn.full_windows(j sluice.jobs, p_now timestamptz)
 returns table (name text, until timestamptz, "isSure" boolean) language sql stable as $$
   select r.name::text, x.until,

@@ -3,9 +3,8 @@
 --
 -- Suppose that job 1 of the key `customer-7` succeeds, and job 2 waits behind it. Job 2 can be released only under the
 -- lock of the key, but a large submission may hold that lock. So the transaction that ends job 1 does not wait. It
--- inserts a *check*: a row in `order_checks` that says "see at `due_at` whether this key's next job can start".
--- fn.settle, which stores the outcomes of calls, runs its own checks if their keys are not locked. The next *claim*,
--- the transaction that leases jobs, runs the others.
+-- inserts a check into `order_checks`, which says "see at `due_at` whether this key's next job can start". fn.settle,
+-- which stores the outcomes of calls, runs its own checks if their keys are not locked. The next claim runs the others.
 
 create function fn.ask_for_checks(p_orders uuid[]) returns void language plpgsql strict as $$
 begin

@@ -1,17 +1,15 @@
 -- Runs the jobs with the same ordering key (an "order" in names) one at a time. Suppose that jobs 1, 2 and 3 have the
--- key `customer-7`. Job 1 is the *head*, the only one that a worker can lease. Jobs 2 and 3 are *blocked*: they wait in
--- `parked_jobs` with the state `ready` and no due time. When job 1 has ended, job 2 is released, and becomes the head.
+-- key `customer-7`. Job 1 is the head. Jobs 2 and 3 are blocked, so they wait in `parked_jobs` with the state `ready`
+-- and no due time. When job 1 has ended, job 2 is released, and becomes the head.
 --
 -- The row of a key guards its head and the positions of its jobs. Submissions and manual actions lock that row before
--- any job. A worker must not wait for them, so a job that ends only leaves a *check*: a request to advance its key
--- (checks.sql).
+-- any job. A worker must not wait for them, so a job that ends only leaves a check to advance its key (checks.sql).
 --
 -- The entry is fn.advance_orders, which carries out the checks. fn.next_step and fn.next_head decide for one key. The
 -- last part, from fn.is_calling on, is mostly about one exception: a user ends a job while its call still runs.
 
--- Releases the next job of each key. Returns the ids of the *lanes* (lists of ready jobs) that have got a job; null: no
--- job was released. The caller has locked the keys. If another row is locked, this does not wait, but leaves a new
--- check.
+-- Releases the next job of each key. Returns the ids of the lanes that have got a job; null: no job was released. The
+-- caller has locked the keys. If another row is locked, this does not wait, but leaves a new check.
 -- Only for jobs with `supersede`: a waiting head is cancelled if a later job brings a newer value (supersede.sql).
 create function fn.advance_orders(p_orders uuid[]) returns bigint[] language plpgsql
 set sluice.plan = 'lookups generic' as $$
@@ -213,7 +211,7 @@ begin
   perform fn.ask_for_checks(v_orders);
 end $$;
 
--- The *held* jobs, which wait for a person's decision, that block the ordering keys of these jobs.
+-- The held jobs that block the ordering keys of these jobs.
 create function fn.held_ahead(p_jobs uuid[]) returns setof sluice.parked_jobs language plpgsql stable as $$
 begin
   return query

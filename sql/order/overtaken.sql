@@ -1,11 +1,11 @@
 -- Keeps a retry from overwriting newer data. If update 1 of a record fails and update 2 succeeds, update 1 must not be
--- sent again. A job is *overtaken* if a later job of its ordering key (an "order" in names) is running, or may have had
--- an *effect*: the API may have applied its call.
+-- sent again. A job is overtaken if a later job of its ordering key (an "order" in names) is running, or may have had
+-- an effect.
 --
 -- Suppose that a key has jobs at the positions 1 to 1,000, and those up to 7 have run. The key's `effect_position` is
--- then 7. No later job has had an effect, except perhaps the *head*, the one job that may run now. The search for the
--- last effect goes back from 7, so it reads none of the waiting jobs. A job that ends writes the new bound to
--- `order_checks`, from where heads.sql later copies it to the key, so the search reads both tables.
+-- then 7. No later job has had an effect, except perhaps the head. The search for the last effect goes back from 7, so
+-- it reads none of the waiting jobs. A job that ends writes the new bound to `order_checks`, from where heads.sql later
+-- copies it to the key, so the search reads both tables.
 -- If changed rules turn a success into a refusal, the bound is too high, which only costs time.
 
 -- Returns the overtaken jobs among p_jobs. `overtaken_by`: the last job that has overtaken it, or null if retention has

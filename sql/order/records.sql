@@ -50,8 +50,7 @@ begin
              order by k.kind, a.number) x);
 end $$;
 
--- Replaces each of these jobs by the *head* of its ordering key, the one job of the key that may run now. A job stays
--- if it has no key, or its key has no head.
+-- Replaces each of these jobs by the head of its ordering key. A job stays if it has no key, or its key has no head.
 create function fn.heads_of(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
 begin
   if p_jobs is null or p_jobs = '{}' then return p_jobs; end if;

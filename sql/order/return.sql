@@ -1,13 +1,12 @@
 -- Puts a job back at its old position among the jobs of its ordering key, which run one at a time (heads.sql).
 --
--- Suppose that job 1 of a key has failed, so job 2 has become the key's *head*, the one job that may run. Before job 2
--- is sent, a person retries job 1. fn.return_to_order then *blocks* job 2 again, so that job 1 goes first. The same
--- happens if a corrected job replaces job 1, or if changed rules hold job 1 for a person's decision. If job 2 may
--- already have had an effect, job 1 is not sent again (overtaken.sql).
+-- Suppose that job 1 of a key has failed, so job 2 has become the key's head. Before job 2 is sent, a person retries
+-- job 1. fn.return_to_order then blocks job 2 again, so that job 1 goes first. The same happens if a corrected job
+-- replaces job 1, or if changed rules hold job 1 for a person's decision. If job 2 may already have had an effect, job
+-- 1 is not sent again (overtaken.sql).
 
 -- Puts these waiting jobs back at their positions. It blocks them, and also each later job that is the head of their
--- key and still waits. Held jobs stay held. The next *claim*, the transaction that leases jobs, then chooses the new
--- heads. The caller has locked the keys.
+-- key and still waits. Held jobs stay held. The next claim then chooses the new heads. The caller has locked the keys.
 create function fn.return_to_order(p_jobs uuid[]) returns void language plpgsql strict
 set sluice.plan = 'lookups' as $$
 declare
@@ -40,10 +39,9 @@ begin
            where k.id = o.order_id and h.is_open and h.position > o.position);
 end $$;
 
--- A *bulk retry* is a request that retries many failed jobs, page by page (src/features/failures/keep-order.ts).
--- Returns whether job o must stay blocked, because a running bulk retry may still put back an earlier job of its key.
--- The search reads at most k_max earlier jobs, back to the last one that may have had an effect. If there are more, o
--- stays blocked too.
+-- A bulk retry goes through many failed jobs, page by page (src/features/failures/keep-order.ts). Returns whether job o
+-- must stay blocked, because a running bulk retry may still put back an earlier job of its key. The search reads at
+-- most k_max earlier jobs, back to the last one that may have had an effect. If there are more, o stays blocked too.
 create function fn.awaits_retry(k sluice.ordering_keys, o sluice.ordered_jobs, p_retrying sluice.bulk_retries[])
 returns boolean language plpgsql stable as $$
 declare

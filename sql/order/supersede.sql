@@ -1,11 +1,11 @@
 -- The newest value wins. If "price = 5" still waits when "price = 6" arrives with the same ordering key, and both jobs
--- have `supersede`, only 6 is sent. The older job is cancelled, and the newer one is its *successor*. fn.supersede_jobs
+-- have `supersede`, only 6 is sent. The older job is cancelled, and the newer one is its successor. fn.supersede_jobs
 -- does this, and the functions after fn.inherit find out for which jobs it may. `order_id` stands for an ordering key.
 --
 -- Usually the submission does this (sql/actions/join-orders.sql). But the API may still be working on the older job,
--- which is then the key's *head*, the one job that may run. The newer job is *blocked* behind it, and heads.sql cancels
--- the head later. The caller has locked the keys. Workers call these functions too and must not wait, so the functions
--- skip jobs that others have locked.
+-- which is then the key's head. The newer job is blocked behind it, and heads.sql cancels the head later. The caller
+-- has locked the keys. Workers call these functions too and must not wait, so the functions skip jobs that others have
+-- locked.
 
 -- Cancels each of these jobs in favour of the next job of its key, if it is waiting and the API is not working on it.
 -- The job is stored as dismissed and replaced, so it is no failure and cannot be retried.

@@ -5,8 +5,8 @@
 -- The first functions find the jobs of a batch that lack a success. The later ones
 -- answer one question each, such as "when may a call last have taken effect?".
 
--- At most p_max failures of a batch. They include its *duplicates*: items whose idempotency key already had a job,
--- which then counts for this batch too. It does not read the batch's successes.
+-- At most p_max failures of a batch. They include its duplicates, whose jobs count for this batch too. It does not read
+-- the batch's successes.
 create function fn.first_failures(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
@@ -22,8 +22,8 @@ end $$;
 
 -- Up to p_max jobs of a batch that are not listed as failures, but lack a success. The usual case is a failure that a
 -- person has dismissed. The others are:
--- - A person has submitted a corrected job (a *replacement*) for the failure, and that job has not succeeded.
--- - The job is a replacement, and was never sent, because the user has reported a result for it (a *receipt*).
+-- - A person has submitted a replacement for the failure, and that job has not succeeded.
+-- - The job is a replacement, and was never sent, because the user has given it a receipt.
 -- - Retention has deleted the job.
 -- It returns one row for each `kind`. Jobs that are held for a person's decision come first, because a replacement may
 -- wait behind them. Then come replaced jobs, because they may have a next step.
@@ -72,8 +72,8 @@ begin
      group by s.kind order by s.kind = 'held' desc, s.kind = 'replaced' desc, min(array[s.id]);
 end $$;
 
--- Whether a call of this job has succeeded, and is not *suspect*: its response does not look like an error, as a 200
--- with `"ok": false` does. Most replacements end so, and this test is much cheaper than `fn.last_replacement`.
+-- Whether a call of this job has succeeded, and is not suspect (suspects.sql). Most replacements end so, and this test
+-- is much cheaper than `fn.last_replacement`.
 create function fn.is_plain_success(d sluice.done_jobs) returns boolean language sql immutable as $$
   select d.state = 'succeeded' and d.suspect is null and d.calls > 0 and d.replaced_by is null
 $$;

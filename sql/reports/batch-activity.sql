@@ -1,7 +1,7 @@
 -- Answers two questions for the lists of batches and items (src/features/batches), without counting every job: does a
 -- batch still have unfinished jobs, and which of its jobs have not succeeded? If a batch has 100,000 jobs, but only 12
 -- jobs of the whole service are unfinished, it is faster to read those 12 and look up their batches.
--- A *duplicate* is an item whose idempotency key already had a job. That job counts for the item's batch too.
+-- The job of a duplicate counts for the item's batch too.
 
 create function fn.has_few_unfinished(p_max int) returns boolean language sql stable set sluice.plan = 'lookups' as $$
   select not exists (select from sluice.ready_jobs union all select from sluice.running_jobs
@@ -9,7 +9,7 @@ create function fn.has_few_unfinished(p_max int) returns boolean language sql st
 $$;
 
 -- A row for each unfinished job of the service, and for each duplicate of one. `own_active`: the batch has created the
--- job, and the job is not *held* for a person's decision.
+-- job, and the job is not held.
 create function fn.batches_of_unfinished() returns table (batch_id uuid, own_active boolean) language sql stable
 set sluice.plan = 'lookups' as $$
   with u as materialized (

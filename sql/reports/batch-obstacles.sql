@@ -1,9 +1,8 @@
--- Finds why a batch waits, for its poll and for the list of batches. The result is a list of *obstacles*, such as "the
--- queue is paused" or "the rate limit is used up until 12:00", which fn.obstacles finds for each *lane*. A lane holds
--- the waiting jobs that share a tenant, queue, upstream and partition key.
+-- Finds why a batch waits, for its poll and for the list of batches. The result is a list of obstacles, such as "the
+-- queue is paused" or "the rate limit is used up until 12:00", which fn.obstacles finds for each lane.
 -- A batch for 50,000 customers has 50,000 lanes, too many to examine at each poll. So this takes 200 of its jobs, and
--- examines only their lanes. That sample could miss the one customer whose lane is *stopped* because the API answers
--- 401. A stop needs a person and must not be missed, so the stopped lanes of a large batch are added to the sample.
+-- examines only their lanes. That sample could miss the one customer whose lane is stopped because the API answers 401.
+-- A stop needs a person and must not be missed, so the stopped lanes of a large batch are added to the sample.
 
 -- The entry of this file. p_is_brief: the caller lists many batches, so take 20 jobs, and never read the whole batch.
 -- known: the obstacles that earlier calls have found, by set of lanes, so that a list examines the same lanes once.

@@ -1,11 +1,11 @@
 -- Finds out whether jobs of a batch wait because the API refuses all their calls. The batch's status, its callbacks and
 -- its resume use the result.
 --
--- Suppose that the key of the account `shop-7` has expired, and the API answers 401. Sluice then stops the *lane* of
--- that call: the jobs with the same queue, upstream, tenant and account. It records this as a row of `stops`. That row
--- names no batch, so fn.batch_stops returns the rows in whose lanes this batch has a waiting job.
+-- Suppose that the key of the account `shop-7` has expired, and the API answers 401. Sluice then stops the lane of that
+-- call. It records this as a row of `stops`. That row names no batch, so fn.batch_stops returns the rows in whose lanes
+-- this batch has a waiting job.
 
--- A *duplicate* is an item whose idempotency key already had a job. That job counts too, so a stop can occur twice.
+-- The job of a duplicate counts too, so a stop can occur twice.
 -- A stop does not count if the batch was submitted after it with other headers, such as a new key (fn.passes_stop). For
 -- a large batch, this searches each stopped lane instead of reading all the batch's jobs.
 create function fn.batch_stops(p_batch uuid) returns setof sluice.stops language plpgsql stable

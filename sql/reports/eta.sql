@@ -3,8 +3,7 @@
 -- and a limit allows 10 calls a second. The batch then needs about 100 seconds. Large amounts are sampled or
 -- extrapolated, so the cost is bounded.
 --
--- Jobs wait in *lanes*, one for each queue, upstream, tenant and partition key. A lane's jobs run in the order of
--- `rank` (priority) and `seq` (arrival).
+-- A lane's jobs run in the order of `rank` (priority) and `seq` (arrival).
 --
 -- Each function reads one figure, and the caller combines them. They follow in this order:
 -- - which jobs count: fn.sample_jobs, fn.without_blocked_jobs;
@@ -36,7 +35,7 @@ begin
 end $$;
 
 -- Leaves out the jobs whose end is unknown, so that the estimate is for the others. Those are the jobs that keep
--- failing or are *held* for a person's decision, and the jobs behind them in their ordering key or FIFO lane.
+-- failing or are held, and the jobs behind them in their ordering key or FIFO lane.
 create function fn.without_blocked_jobs(p_jobs uuid[]) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -215,8 +214,8 @@ begin
     select json_build_object(
              'weight', fn.weight_of(q.definition), 'fifo', (q.definition ->> 'ordering' = 'fifo') is true,
              'isEven', fn.pace_mode(u) = 'even', 'hasOwnHost', route.host <> '',
-             -- A *pace* spaces calls out to a number per second. Only with `"pace": "even"`: the pace of the whole
-             -- upstream also applies to a separately throttled account.
+             -- Only with `"pace": "even"`: the pace of the whole upstream also applies to a separately throttled
+             -- account.
              'paces', array(select to_jsonb(p) || jsonb_build_object('next_us', fn.us_of(p.next_at)) from fn.paces_in_force(p_now) p
                              where p.upstream = p_upstream collate "C"
                                and p.partition_key collate "C" in (route.scope, case when fn.pace_mode(u) = 'even' then '' end))

@@ -129,8 +129,7 @@ begin
     into by_key, known_from;
 end $$;
 
--- The oldest job of each FIFO lane of an upstream that is *held* for a person's decision. It blocks all later jobs
--- (fn.judge_order).
+-- The oldest job of each FIFO lane of an upstream that is held. It blocks all later jobs (fn.judge_order).
 create function fn.blocked_lanes(p_upstream text, p_tenant text)
 returns table (partition_key text, status smallint, message text, since timestamptz)
 language plpgsql stable set sluice.plan = 'lookups' as $$

@@ -2,10 +2,9 @@
 -- for their next attempt: 190 after "500 Database error", and 10 after a timeout. fn.failing_in_batch finds the jobs,
 -- and fn.failing_groups returns two groups, each with its size, an example, and the time when Sluice gives up.
 --
--- A job counts from its first failed call on, also if an earlier batch created it and this batch only repeats its
--- idempotency key (a *duplicate*). failures.sql has the jobs that have ended or wait for a person. A call that the API
--- has throttled is a failure only if it got a 503, or if the job keeps getting 429 while other jobs succeed
--- (throttled-alone.sql).
+-- A job counts from its first failed call on, also if an earlier batch created it and this batch only has it as a
+-- duplicate. failures.sql has the jobs that have ended or wait for a person. A call that the API has throttled is a
+-- failure only if it got a 503, or if the job keeps getting 429 while other jobs succeed (throttled-alone.sql).
 -- Indexes used: parked_jobs_failing_since, ready_jobs_failing_since, running_jobs_failing, batch_items_duplicates.
 
 -- The largest groups by the cause of the last failed call. The example is the job that has failed for longest, but a

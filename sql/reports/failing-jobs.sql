@@ -4,9 +4,8 @@
 -- failed only briefly, and has since waited behind a backlog, is left out (fn.awaits_turn).
 --
 -- The entries are fn.failing_among for a job or a batch, and fn.all_failing and fn.failing_work for the overview. They
--- return *obstacles*: JSON objects with a reason for waiting, which fn.failing_obstacle builds. fn.obstacles finds the
--- reasons that affect a whole *lane* (the jobs of one queue, upstream, tenant and partition key). The last function,
--- fn.possibly_bad_job, finds a job whose own data may cause the failures.
+-- return obstacles, which fn.failing_obstacle builds. fn.obstacles finds the reasons that affect a whole lane. The last
+-- function, fn.possibly_bad_job, finds a job whose own data may cause the failures.
 --
 -- Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
 

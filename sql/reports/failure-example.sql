@@ -7,7 +7,7 @@ language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
   return query
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, a.code,
-           -- A *pack* is a bulk call. `pack_cap` 1: its pack got a 4xx, and the job would be sent alone next.
+           -- `pack_cap` 1: its pack got a 4xx, and the job would be sent alone next.
            case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
                 then 'its whole pack was refused (explain the job to see whether split_on helps): ' else '' end
              || coalesce(fn.operation_message(j.id, j.operation, f.reason),

@@ -2,8 +2,8 @@
 -- failed with "422 email is missing", and 20 with a timeout. fn.failure_groups returns two rows:
 --   jobs = 280, in_doubt = 0,  doubts = {}
 --   jobs = 20,  in_doubt = 20, doubts = {the job that timed out first}
--- A job is *in doubt* if its call may have taken effect, so a retry could act twice. Jobs whose calls went alike are of
--- one *kind* (kind-of-doubt.sql). The advice examines one job of each kind, so `doubts` lists one job here, and not 20.
+-- The retry of a job in doubt could act twice. Jobs whose calls went alike are of one kind (kind-of-doubt.sql). The
+-- advice examines one job of each kind, so `doubts` lists one job here, and not 20.
 
 -- Failures with equal keys form a group. Each of the three flags marks jobs that a person should not retry.
 create type fn.group_key as (

@@ -1,8 +1,7 @@
 -- Finds the failures that failures.sql groups, and the items of a batch that were not accepted.
 
--- The failures of p_batch, or else the jobs of p_jobs, or else all failed and held jobs (the *dead letters*). Each has
--- the settings of its job. A batch also counts the failures behind its *duplicates*: items whose idempotency key
--- already had a job in another batch.
+-- The failures of p_batch, or else the jobs of p_jobs, or else all dead letters. Each has the settings of its job. A
+-- batch also counts the failures behind its duplicates, whose jobs are in another batch.
 create function fn.failures_to_group(p_batch uuid, p_jobs uuid[]) returns table (f fn.failure, j fn.job_traits)
 language sql stable as $$
   with by_key as (

@@ -1,7 +1,7 @@
 -- Counts the jobs that need a person although their upstream works, by tenant, for the overview (snapshot.sql). Each
 -- function reads a bounded number of jobs.
 --
--- - fn.held_work counts the *held* jobs. For example, a POST has timed out, and a person must decide whether to repeat
+-- - fn.held_work counts the held jobs. For example, a POST has timed out, and a person must decide whether to repeat
 --   it.
 -- - fn.blocking_work counts the held jobs behind which other jobs wait, with the same ordering key or in a FIFO queue.
 -- - fn.failing_callbacks counts the callbacks that have failed ten times.

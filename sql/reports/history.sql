@@ -1,4 +1,4 @@
--- Stores and reads the history of calls and of the backlog, for charts (src/features/history). There are two *ranges*:
+-- Stores and reads the history of calls and of the backlog, for charts (src/features/history). There are two ranges:
 -- the last hour in periods of a minute, and the last day in periods of 30 minutes. So a call to `shop` at 9:41 counts
 -- in four rows: the periods from 9:41 and from 9:30, each for `shop` and for the whole service (named ''). A period
 -- without the service's row has no data.
@@ -34,8 +34,8 @@ begin
 end $$;
 
 -- Records the number of waiting jobs, and deletes old rows. Of all callers in 10 seconds, one does it.
--- The number comes from the *snapshot*, the cached counts that this version of the service has stored (snapshot.sql).
--- It goes into the period in which the snapshot was taken, so an old snapshot leaves a gap.
+-- The number comes from the snapshot that this version of the service has stored (snapshot.sql). It goes into the
+-- period in which the snapshot was taken, so an old snapshot leaves a gap.
 create function fn.keep_history(p_version text) returns void language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());

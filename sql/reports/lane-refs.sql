@@ -1,7 +1,7 @@
--- Builds the input for fn.obstacles, which explains why jobs wait. Jobs wait in *lanes*, one for each queue, upstream,
--- tenant and partition key. Given the id of a lane, fn.lane_refs collects the names under which a reason may be stored:
--- for example the queue `default`, the upstream `shop`, the account `shop-7`, its host and its rate limits. The result
--- is a fn.lane_ref (sql/basics/types.sql). fn.planned_lane does the same for jobs that are not yet submitted.
+-- Builds the input for fn.obstacles, which explains why jobs wait. Given the id of a lane, fn.lane_refs collects the
+-- names under which a reason may be stored: for example the queue `default`, the upstream `shop`, the account `shop-7`,
+-- its host and its rate limits. The result is a fn.lane_ref (sql/basics/types.sql). fn.planned_lane does the same for
+-- jobs that are not yet submitted.
 --
 -- batch-obstacles.sql and troubled-lanes.sql choose the lanes.
 

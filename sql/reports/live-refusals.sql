@@ -1,10 +1,10 @@
--- Finds the upstreams at which most *live calls* fail, so that the overview (snapshot.sql) can raise an alert. A live
+-- Finds the upstreams at which most live calls fail, so that the overview (snapshot.sql) can raise an alert. A live
 -- call goes through Sluice's gateway while its caller waits. For example, 30 of the 40 live calls to `shop` in the last
 -- five minutes have got a 401. fn.live_refusals then returns `shop`, 30 and "401".
 --
--- There are two sources. The table `history` counts what each caller got. A call that waits for quota also has a
--- *ticket*, a row of `jobs`. Only tickets show callers that gave up, and responses that the upstream's rules treat as a
--- refusal of the whole account (`stop`).
+-- There are two sources. The table `history` counts what each caller got. A call that waits for quota also has a ticket
+-- in `jobs`. Only tickets show callers that gave up, and responses that the upstream's rules treat as a refusal of the
+-- whole account (`stop`).
 
 -- result: the API's status or Sluice's code; null: the calls did not start. reason: the detail of Sluice's error.
 create function fn.live_refusals(p_now timestamptz)

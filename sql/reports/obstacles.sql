@@ -1,8 +1,8 @@
--- Answers "why does no call start?" for some *lanes*. A lane holds the waiting jobs that share a tenant, queue,
--- upstream and partition key. Suppose that an API has answered 429 with `Retry-After: 30`, and that an operator has
--- paused the queue. fn.obstacles then returns two *obstacles*: a `cooldown` of the upstream with its end, and `paused`
--- for the queue. src/engine/decisions/reports turns them into a job's explanation, a batch's condition and ETA, and the
--- overview's problems. This file makes the same checks as a worker's claim, but takes no lock and changes nothing.
+-- Answers "why does no call start?" for some lanes. Suppose that an API has answered 429 with `Retry-After: 30`, and
+-- that an operator has paused the queue. fn.obstacles then returns two *obstacles*: a `cooldown` of the upstream with
+-- its end, and `paused` for the queue. src/engine/decisions/reports turns them into a job's explanation, a batch's
+-- condition and ETA, and the overview's problems. This file makes the same checks as a worker's claim, but takes no
+-- lock and changes nothing.
 --
 -- The entry is fn.obstacles. The `find_*` functions follow, each with its helpers, and can be read alone. Each looks
 -- for one kind of reason, and returns *findings*, each for one account or for all.
@@ -108,7 +108,7 @@ returns setof fn.finding language sql stable as $$
                                  since => coalesce(p.at, p_at), variant => p_is_zero::text) f
 $$;
 
--- Lanes that have a *stop* (the API refuses all their calls), lack an OAuth token, or wait because of FIFO order.
+-- Lanes that have a stop, lack an OAuth token, or wait because of FIFO order.
 create function fn.find_in_lanes(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
   v_found record;
@@ -184,8 +184,7 @@ language sql stable as $$
      rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f
 $$;
 
--- The *targets* of these lanes, as fn.judge_targets reads them. A target is a row of `targets` with the cooldown,
--- outage or pace of an upstream, an account, a host or a rate limit. `account` null: it applies to all accounts.
+-- The targets of these lanes, as fn.judge_targets reads them. `account` null: it applies to all accounts.
 -- The row for jobs without a partition key has the key ' ', which `btrim` turns back into ''.
 create function fn.targets_of(p_lanes fn.lane_ref[]) returns table (target sluice.targets, account text) language sql stable as $$
   select shown, k.account from (
@@ -247,10 +246,9 @@ begin
   return '{"is_unreached": true}';
 end $$;
 
--- Outages, cooldowns, the few test calls that follow them (`probing`), and *paces*, which space calls out to a number
--- per second. `ramp` is the number of test calls that may be in flight, and `room` the number that may start now.
--- `ramp` starts at 1 and doubles as the API answers, so a higher value shows that a test call has had its answer
--- (`is_answered`).
+-- Outages, cooldowns, the few test calls that follow them (`probing`), and paces. `ramp` is the number of test calls
+-- that may be in flight, and `room` the number that may start now. `ramp` starts at 1 and doubles as the API answers,
+-- so a higher value shows that a test call has had its answer (`is_answered`).
 create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
   select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
    cross join lateral (
@@ -336,7 +334,7 @@ create function fn.find_unreadable(p_lanes fn.lane_ref[]) returns setof fn.findi
                        where soon.reason = 'unreadable_definition'))
 $$;
 
--- Finds the rate limits that delay these lanes. A *window* is the counter of a limit, and *room* is its unused quota.
+-- Finds the rate limits that delay these lanes.
 -- - `paused`: a person has paused the limit, or its size is 0.
 -- - `full`: the window has no room for the next job of any of these lanes.
 -- - `in_flight`: `max_in_flight` calls are running.
@@ -387,8 +385,8 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
 $$;
 
 -- The limits for whose room a worker has left this lane waiting (`closed_by`). No window records that its room is
--- saved, so only this shows it. A worker can also close the lane's whole *group*, all lanes of its queue and upstream.
--- The group then has the reason of one lane, which counts for its open lanes too.
+-- saved, so only this shows it. A worker can also close the lane's whole group. The group then has the reason of one
+-- lane, which counts for its open lanes too.
 create function fn.awaited_limits(p_lane bigint, p_now timestamptz) returns table (name text, is_saved boolean) language sql stable as $$
   select x.closed_name, x.closed_by = 'saved'
     from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])

@@ -4,7 +4,7 @@
 --
 -- Bad records and a dead API give the same responses, so only time tells them apart. Suppose that row 40 of 73 gets a
 -- 500 at 9:00:02, and row 73 succeeds at 9:00:04. The API works, so five minutes are enough: the first failed call that
--- begins after 9:05:04 *decides*. Had row 73 been the bad one, the API might be down, and only a call after 10:00:04
+-- begins after 9:05:04 decides. Had row 73 been the bad one, the API might be down, and only a call after 10:00:04
 -- would decide.
 --
 -- The time counts from the batch's last success, or from the start of a job's first failed call if that is later. When

@@ -1,7 +1,6 @@
--- Reports on jobs that *follow* an *operation*: the API has accepted their call, for example with a 202, and Sluice
--- polls until the work ends (sql/jobs/operations.sql). An upstream asks for this by a rule with `"then": "follow"`. The
--- table `reconciliations` has the polls. The status of a batch, the lists of failures and answers, and the overview
--- call these functions.
+-- Reports on jobs that follow an operation (sql/jobs/operations.sql). An upstream asks for this by a rule with
+-- `"then": "follow"`. The table `reconciliations` has the polls. The status of a batch, the lists of failures and
+-- answers, and the overview call these functions.
 
 -- Counts the jobs of a batch that wait for their operations, including earlier jobs whose idempotency keys the batch
 -- repeats. That reads every job of the batch, so it is skipped unless an upstream of the batch has a follow rule.

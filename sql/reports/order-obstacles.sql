@@ -1,7 +1,7 @@
--- Explains why jobs of a batch wait behind their ordering keys, for fn.batch_obstacles. Only the first unfinished job
--- of a key, its *head*, can run. Suppose that a batch has a job with the key `customer-7`, and nothing delays its
--- queue. But an earlier job with that key is in another queue, which is paused. The status of the batch must name that
--- job and that pause, or the batch would seem to wait for no reason.
+-- Explains why jobs of a batch wait behind their ordering keys, for fn.batch_obstacles. Only the head of a key can run.
+-- Suppose that a batch has a job with the key `customer-7`, and nothing delays its queue. But an earlier job with that
+-- key is in another queue, which is paused. The status of the batch must name that job and that pause, or the batch
+-- would seem to wait for no reason.
 
 create type fn.key_head as (
   job_id uuid, tenant text, queue text, partition_key text, lane_id bigint,
@@ -53,7 +53,7 @@ begin
 end $$;
 
 -- Case 2: one blocker of each lane that has obstacles, such as a pause. The caller reports the lanes of p_jobs, so this
--- skips them, unless a 401 has *stopped* one: a stop may spare a later job that has other headers (fn.passes_stop).
+-- skips them, unless a 401 has stopped one: a stop may spare a later job that has other headers (fn.passes_stop).
 create function fn.obstructed_blockers(p_blockers fn.key_head[], p_jobs uuid[], p_now timestamptz) returns jsonb[]
 language plpgsql stable as $$
 declare

@@ -9,8 +9,8 @@
 --
 -- Indexes used: done_jobs_closed, batch_items_duplicates.
 
--- Whether a batch has a failure that needs a person. A cancelled or expired job needs one only if it is *in doubt*: its
--- call, or that of a job which it replaces, may have taken effect.
+-- Whether a batch has a failure that needs a person. A cancelled or expired job needs one only if it is in doubt, or
+-- replaces a job that is.
 create function fn.has_open_failure(p_batch uuid) returns boolean language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare

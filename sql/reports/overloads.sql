@@ -1,13 +1,13 @@
 -- Reports that Sluice limits the calls in flight at an API that becomes slow under load (sql/targets/overload.sql).
 -- Suppose that an API finishes no more calls with 64 in flight than with 8, and each call only takes longer. Sluice
--- then lowers the number by itself. fn.find_overloads returns that number and the length of a call as a *finding*, one
--- of the reasons for waiting that fn.obstacles collects.
+-- then lowers the number by itself. fn.find_overloads returns that number and the length of a call as a finding for
+-- fn.obstacles.
 --
 -- Such a limit is no trouble, so it changes no state. The status of a batch may show it a few seconds late, because it
 -- does not invalidate the cache of that status (fn.stamp).
 
--- The limits that apply now. Each is in a *target*: the row of `targets` for an upstream, or for one of its accounts.
--- PostgreSQL inlines this function, so callers must name the upstream with `collate "C"` to use the index.
+-- The limits that apply now. Each is in the row of its target. PostgreSQL inlines this function, so callers must name
+-- the upstream with `collate "C"` to use the index.
 create function fn.overloads_in_force(p_now timestamptz)
 returns table (upstream text, partition_key text, max_in_flight int, call_ms int, target sluice.targets)
 language sql stable as $$

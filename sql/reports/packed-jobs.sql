@@ -1,10 +1,10 @@
--- Finds the facts that explain a job which was sent with others in one bulk call, a *pack*
--- (sql/claim/7-take/packs.sql). The `explain` of a job and the lists of failures and answers show them.
+-- Finds the facts that explain a job which was sent with others in one pack (sql/claim/7-take/packs.sql). The `explain`
+-- of a job and the lists of failures and answers show them.
 --
--- Suppose that 50 jobs went out in one POST. If the response lists a result for each record, a job's entry is its
--- *element*, and `attempts.pack_list` names the list. If the POST has timed out instead, it may have taken effect. The
--- pack is then *sealed*: it can be repeated only with the same idempotency key and the same bytes. If Sluice does not
--- repeat it, its jobs are *held* until a person decides.
+-- Suppose that 50 jobs went out in one POST. If the response lists a result for each record, each job has its own
+-- element, and `attempts.pack_list` names the list. If the POST has timed out instead, it may have taken effect. The
+-- pack is then sealed, so it can be repeated only with the same idempotency key and the same bytes. If Sluice does not
+-- repeat it, its jobs are held until a person decides.
 
 -- `PackFacts` (src/features/jobs/explain-pack.ts). null: the last call of the job was no pack.
 create function fn.pack_facts(p_job uuid) returns json language plpgsql stable

@@ -91,7 +91,7 @@ create function fn.signs_of_trouble(
   select 'order_blocked', unnest(b.partition_keys), null, false
     from jsonb_to_recordset(p_blocking) b (upstream text, partition_keys text[]) where b.upstream = p_upstream
   union all
-  -- Failed calls through the gateway. Only a call that has waited leaves a *ticket*, a row of `jobs` that names its
+  -- Failed calls through the gateway. Only a call that has waited leaves a ticket, whose row of `jobs` names its
   -- account. If 100 calls were refused, and tickets name an account for fewer than 50, the cause counts as shared. At
   -- most 1,000 tickets are read, so at most 1,000 refusals count.
   select 'live_refused', k.key, k.since, sum(k.calls) over () < least(r.calls, 1000) / 2

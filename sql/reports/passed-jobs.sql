@@ -3,8 +3,7 @@
 -- change the same record. Only the user knows that, so the advice asks (src/features/advice).
 --
 -- Such a failure is *passed*: its retry is allowed, although a later job may take effect first. fn.passed_in_lanes
--- searches the *lanes* of FIFO queues (the jobs with one upstream, tenant and partition key), and fn.passed_in_keys
--- searches the jobs with the same ordering key.
+-- searches the lanes of FIFO queues, and fn.passed_in_keys searches the jobs with the same ordering key.
 
 create function fn.passed_jobs(p_jobs uuid[]) returns setof uuid language sql stable as $$
   select fn.passed_in_keys(p_jobs) union all select fn.passed_in_lanes(p_jobs)
@@ -37,8 +36,8 @@ begin
 end $$;
 
 -- No index has the ended jobs of a lane, so this reads the next jobs of the same tenant, queue and upstream. If there
--- are too many to read, a failure that has ended counts as passed, to be safe. A failure that is *held* for a person's
--- decision does not, because it blocks the later jobs of its lane.
+-- are too many to read, a failure that has ended counts as passed, to be safe. A failure that is held does not, because
+-- it blocks the later jobs of its lane.
 create function fn.passed_in_lanes(p_jobs uuid[]) returns setof uuid language plpgsql stable strict
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare

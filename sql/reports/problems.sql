@@ -4,7 +4,7 @@
 
 -- The largest causes in a sample of the batch's failures in one state, for a batch with too many to examine. The cause
 -- often changes during a run, as when the credit ends. So it takes some failures from each of 20 parts of the batch,
--- and only then fills the sample from the start. A *duplicate* is an item whose key already had a job in another batch.
+-- and only then fills the sample from the start.
 create function fn.sampled_failures(p_batch uuid, p_state text)
 returns table (jobs int, "jobId" uuid, "orderedIds" uuid[], cause text)
 language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$

@@ -1,6 +1,6 @@
 -- Reports jobs that cannot learn the result of their call, because the API refuses their GETs. For example, POST
 -- /orders has timed out, and the job searches for the order. But the token may only write, so each search gets a 401.
--- Such a search, or a poll for work that the API has accepted, is a *question* (sql/jobs/questions.sql).
+-- This file covers lookups and polls alike (sql/jobs/questions.sql).
 --
 -- Sluice keeps trying, and does not stop the other calls of the account. But only a person can end the refusal, so two
 -- reports ask for one. Their entries are near the end: fn.batch_refusal for the status of a batch, and fn.refused_work

@@ -6,8 +6,7 @@
 -- - The API has throttled five calls in a row without Retry-After. One endpoint, such as POST /search, may have a quota
 --   of its own, and then needs an upstream of its own (fn.throttled_in_row_detail).
 --
--- A *target* is the row of `targets` that records the throttles of an upstream, an account or a limit. A "scope" is its
--- partition key, or '' for the whole upstream.
+-- A row of `targets` records the throttles of an upstream, an account or a limit.
 -- cspell:ignore cntrl
 
 -- Whether `"pace": "even"` would spread the calls that `"auto"` lets start together.

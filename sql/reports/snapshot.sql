@@ -1,6 +1,6 @@
--- The *snapshot* is a cache of the whole service's counts and *obstacles* (reasons why calls wait), for the overview
--- and the metrics (src/features/overview). One process at a time takes it and stores it in one row, which all processes
--- read. Of a large table, it reads only a sample of the pages.
+-- The *snapshot* is a cache of the whole service's counts and obstacles, for the overview and the metrics
+-- (src/features/overview). One process at a time takes it and stores it in one row, which all processes read. Of a
+-- large table, it reads only a sample of the pages.
 --
 -- The entry is fn.refresh_snapshot, which stores the JSON that fn.take_snapshot builds. The functions after these each
 -- compute a part of that JSON, and can be read alone. They count jobs in three tables: `ready_jobs` can be leased,
@@ -219,13 +219,12 @@ begin
       from sampled s full join oldest o on o.queue = s.queue and o.upstream = s.upstream;
 end $$;
 
--- Finds the oldest jobs of the lanes that workers will take next. A *lane* has the ready jobs of one tenant and
--- account, and a *group* has the lanes of one queue and upstream. A *claim*, the transaction that leases jobs, closes a
--- lane or a group whose jobs must wait. It stores why (`closed_by`) and until when (`opens_at`).
+-- Finds the oldest jobs of the lanes that workers will take next. A claim closes a lane or a group whose jobs must
+-- wait. It stores why (`closed_by`) and until when (`opens_at`).
 --
 -- A job is eligible from the time when its lane or group last opened. So its age grows while no worker claims it, but
--- not while a rate limit opens and closes the lane. A *pace*, which spaces calls out, may reopen the lane every few
--- milliseconds, so its jobs count as throttled until their start is overdue by a second.
+-- not while a rate limit opens and closes the lane. A pace may reopen the lane every few milliseconds, so its jobs
+-- count as throttled until their start is overdue by a second.
 create function fn.oldest_waiting(p_now timestamptz)
 returns table (queue text, upstream text, seen bigint, eligible_since timestamptz, throttled_since timestamptz)
 language plpgsql stable set sluice.plan = 'lookups' as $$
@@ -368,8 +367,8 @@ begin
      order by later.id desc limit 1);
 end $$;
 
--- Each rate limit with its fullest *window*, the counter that it keeps for all calls or for one account. It reads up to
--- 1,000 limits, and 1,000 windows of each. A capacity of 2147483647 means that the limit has no size.
+-- Each rate limit with its fullest window. It reads up to 1,000 limits, and 1,000 windows of each. A capacity of
+-- 2147483647 means that the limit has no size.
 create function fn.window_levels(p_now timestamptz)
 returns table (name text, by_partition boolean, upstreams text[], per int, capacity bigint, remaining bigint, windows bigint, opens_at timestamptz)
 language sql stable as $$

@@ -3,9 +3,8 @@
 -- as the stamp stays the same (src/features/batches/poll-memory.ts). If an operator pauses the upstream, the stamp
 -- changes, and the next request shows the pause.
 --
--- The stamp covers definitions, pauses, and the suspensions after a 401 (*stops*), after a 429 (*cooldowns*) and in an
--- outage. It looks at the *lanes* of the batch, in which its jobs wait by queue, upstream and partition key. It reads
--- the rows themselves, so no writer has to keep a counter.
+-- The stamp covers definitions, pauses, stops, cooldowns and outages. It looks at the lanes of the batch. It reads the
+-- rows themselves, so no writer has to keep a counter.
 
 -- p_lanes: the lanes that the last explanation has examined (`watched_lanes` of fn.batch_obstacles). p_items: the size
 -- of the batch. The explanation of a large batch reads the stops of all lanes, so its stamp covers them all.

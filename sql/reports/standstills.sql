@@ -1,7 +1,6 @@
--- Reports jobs that are leased again and again, but never sent. Under a rate limit, a leased call must leave within a
--- short time, its *permit*. If the worker is too late, as on an overloaded machine, the job goes back to its *lane*
--- (the jobs of one queue, upstream, tenant and partition key). No call fails, so the job has no error that would
--- explain its wait.
+-- Reports jobs that are leased again and again, but never sent. Under a rate limit, a leased call must leave within its
+-- permit. If the worker is too late, as on an overloaded machine, the job goes back to its lane. No call fails, so the
+-- job has no error that would explain its wait.
 --
 -- sql/settle/missed-permits.sql counts the misses. A lane is in a *standstill* after at least three misses in a row
 -- over at least 30 seconds, if it still has jobs, and no pause or the like explains its wait. fn.obstacles then shows

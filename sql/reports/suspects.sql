@@ -5,9 +5,8 @@
 -- The p_max largest groups of a batch, or of the newest suspects if p_batch is null. p_tenant null: all tenants.
 -- It reads at most p_sample suspects of a batch.
 -- - `job_id`: the group's first job, which serves as the example.
--- - `rules_at`: where the proposed rule belongs in the definition, such as `/rules`. A bulk call (a *pack*) has
---   separate rules for each list in its response, such as `/packs/0/results/1/rules`, so each list has its own groups.
---   null: no rule can help.
+-- - `rules_at`: where the proposed rule belongs in the definition, such as `/rules`. A pack has separate rules for each
+--   list in its response, such as `/packs/0/results/1/rules`, so each list has its own groups. null: no rule can help.
 -- - `decided`: if the definition already has a matching rule there, its `then`, such as `hold`. Otherwise null.
 create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_max int, p_sample int default null)
 returns table (upstream text, status int, pointer text, message text, rule jsonb, jobs int, first_at timestamptz, last_at timestamptz,

@@ -2,9 +2,8 @@
 -- replay it to each repeat without saying so. Waiting does not help such a job, but Sluice retries it until its
 -- throttles and its time are spent.
 --
--- A job counts as *throttled alone* after ten 429s in a row, if another job with the same queue, upstream, tenant and
--- partition key (its *lane*) has succeeded in between. Only reports use this; it changes no retry. Indexes used:
--- ready_jobs_called, parked_jobs_called.
+-- A job counts as throttled alone after ten 429s in a row, if another job of its lane has succeeded in between. Only
+-- reports use this; it changes no retry. Indexes used: ready_jobs_called, parked_jobs_called.
 
 -- The time of the first 429 in the row; null: the job is not throttled alone. Another job of its lane must have
 -- succeeded with a call that started between the first 429 and the sixth from last. A later success proves nothing,

@@ -1,5 +1,5 @@
 -- Finds why the calls of an upstream, a rate limit or the whole service wait (src/engine/io/reports/read-obstacles.ts).
--- fn.obstacles finds such reasons for given *lanes*: the jobs of one queue, upstream, tenant and partition key.
+-- fn.obstacles finds such reasons for given lanes.
 --
 -- An upstream with 100,000 accounts has too many lanes to examine them all. So this file starts from the tables that
 -- record a trouble: `stops` (as after a 401), `targets` (as after a 429 or in an outage), `tokens`, `pauses` and

@@ -1,10 +1,9 @@
 -- Samples waiting jobs, so that an estimate of time can count calls and not jobs. If an upstream has a bulk endpoint
--- that takes 100 records, 10,000 jobs may need only 100 calls (*packs*). But only jobs with the same method, path,
--- headers and so on can share a call, and packs do not exist until a worker leases the jobs
--- (sql/claim/7-take/packs.sql).
+-- that takes 100 records, 10,000 jobs may need only 100 packs. But only jobs with the same method, path, headers and so
+-- on can share a call, and packs do not exist until a worker leases the jobs (sql/claim/7-take/packs.sql).
 --
--- So fn.sample_for_packs returns the kind and the size of some jobs of a *lane* (the jobs of one queue, upstream,
--- tenant and partition key). src/features/batches/estimates/eta-packs.ts predicts the number of calls from them.
+-- So fn.sample_for_packs returns the kind and the size of some jobs of a lane.
+-- src/features/batches/estimates/eta-packs.ts predicts the number of calls from them.
 
 -- About p_max waiting jobs of a lane, as `SampledJob[]` (eta-packs.ts). p_group has the lane's queue and upstream.
 -- null: they have no bulk endpoint. For the other parameters, see fn.sample_lane.

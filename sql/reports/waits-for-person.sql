@@ -1,7 +1,7 @@
 -- Decides whether a batch is *stuck*: none of its waiting jobs goes on until a person acts. Suppose that 40 jobs are
--- left. 30 are in a paused queue, and 10 belong to an account whose key gets a 401, so that Sluice has *stopped* their
--- *lane* (the jobs of one queue, upstream, tenant and account). The batch is stuck. If one more job only waited for a
--- rate limit, it would not be. A job is also stuck behind an earlier job that is *held* for a person's decision.
+-- left. 30 are in a paused queue, and 10 belong to an account whose key gets a 401, so that Sluice has stopped their
+-- lane. The batch is stuck. If one more job only waited for a rate limit, it would not be. A job is also stuck behind
+-- an earlier job that is held.
 --
 -- Clients stop waiting for a stuck batch (src/features/batches/count-batch-jobs.ts), so "stuck" must hold for every
 -- job. The entry is fn.is_batch_stuck. It collects the waiting jobs, and fn.are_stuck judges them.
@@ -100,8 +100,8 @@ begin
        group by j.lane_id, j.headers)
     select o.*, l.group_id from of_lane o cross join lateral fn.lanes_by_id(array[o.lane_id]) l order by l.group_id
   loop
-    -- Each `continue` means that these jobs are stuck. A group is the lanes of one queue and upstream. The rows are
-    -- ordered by group, so each pause is looked up only once.
+    -- Each `continue` means that these jobs are stuck. The rows are ordered by group, so each pause is looked up only
+    -- once.
     continue when alike.group_id = v_paused_group;
     if fn.is_group_paused(alike.group_id, p_now) then
       v_paused_group := alike.group_id;
@@ -122,7 +122,7 @@ begin
   return true;
 end $$;
 
--- Whether the first job (*head*) of each job's ordering key is held or stuck. A job without a key is its own head.
+-- Whether the head of each job's ordering key is held or stuck. A job without a key is its own head.
 create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz, p_blockers uuid[]) returns boolean
 language plpgsql stable as $$
 begin

@@ -1,5 +1,5 @@
 -- Finds out whether jobs wait because of Sluice's own workers, for fn.obstacles. Suppose that a limit allows 100 calls
--- a second, and each call takes 2 seconds. That needs 200 calls in flight, but the only worker has 64 *slots*
+-- a second, and each call takes 2 seconds. That needs 200 calls in flight, but the only worker has 64 slots
 -- (sql/claim/2-slots). This file then reports `no_slots`, with the concurrency that is needed. It reports
 -- `process_limit` if the workers have used up a limit with the scope `process`, which each worker counts in a bucket of
 -- its own.
@@ -11,7 +11,6 @@
 -- fn.find_in_workers is the entry, and fn.worker_findings decides. The functions from fn.needed_concurrency on compute
 -- the concurrency to advise.
 
--- A *group* has the jobs of one queue and upstream. A *lane* has a group's jobs of one tenant and partition key.
 create function fn.find_in_workers(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
   v_workers fn.claim_state[];

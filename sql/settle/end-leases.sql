@@ -7,16 +7,15 @@
 -- worker's report (`o`). The type fn.outcome explains the fields of that report.
 --
 -- Usually, the worker has sent the job's own call, and `o.outcome` says how it ended. Sometimes it has only asked the
--- API about an earlier call: with a *lookup* for the record of a call without a response, or with a *poll* for work
--- that the API has accepted with a 202. It then reports an `o.verdict` instead, and `absent` means that the earlier
--- call had no effect. If the worker has sent nothing, both are null.
+-- API about an earlier call, with a lookup or a poll. It then reports an `o.verdict` instead, and `absent` means that
+-- the earlier call had no effect. If the worker has sent nothing, both are null.
 
 -- The statement has three steps:
 -- - `job` deletes the leases that this worker still has, and computes each job's counters and next state (`goes_to`).
 -- - `attempt` records each call.
 -- - The final select builds the result, and passes each job to fn.end_jobs, fn.make_ready or fn.park, by `goes_to`.
 -- The result has the facts about each ended lease that the later steps of fn.settle need, as for rate limits. Only
--- after a lookup or a poll (a *question*), or if a job needs a lookup next, fn.record_questions stores that too.
+-- after a question, or if a job needs a lookup next, fn.record_questions stores that too.
 create function fn.end_leases(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns fn.ended[]
 language plpgsql as $$
 declare
@@ -112,9 +111,8 @@ begin
 end $$;
 
 -- The next state of a job: usually the one that the worker has chosen (`o.next`). But suppose that a call may have had
--- its effect, and the upstream has *moved* since: its address or idempotency header has changed. A repeat could then
--- duplicate the effect, so the job is held for a person. null: a call through the gateway, which has no job. PostgreSQL
--- inlines this function and the next five.
+-- its effect, and the upstream has moved since. A repeat could then duplicate the effect, so the job is held for a
+-- person. null: a call through the gateway, which has no job. PostgreSQL inlines this function and the next five.
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null

@@ -1,8 +1,8 @@
--- Notices jobs that are claimed again and again, but never sent. A claimed call must leave within its *permit*, such as
--- 600 ms, or it could exceed the rate limit. A worker that is too slow returns the job unsent: it *misses* the permit.
+-- Notices jobs that are claimed again and again, but never sent. A claimed call must leave within its permit, such as
+-- 600 ms, or it could exceed the rate limit. A worker that is too slow returns the job unsent: it misses the permit.
 --
--- fn.settle counts the misses in a row (a *series*) of each lane, across all replicas.
--- A call that leaves ends the series. Three or more misses over at least 30 s are a *standstill*, which is logged, and
+-- fn.settle counts the misses in a row (a series) of each lane, across all replicas.
+-- A call that leaves ends the series. Three or more misses over at least 30 s are a standstill, which is logged, and
 -- which sql/reports/standstills.sql reports. A settle comes here only if it has a miss, or one of its lanes has a
 -- series.
 

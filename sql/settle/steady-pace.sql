@@ -1,7 +1,7 @@
 -- A shortcut for recording the successes of evenly spaced calls. Suppose that an upstream has `"pace": "even"` and a
 -- limit of 20 calls a second, and its API refuses none. Its row in `targets` counts the successes. Usually, fn.settle
--- returns such a row to TypeScript (the *controller*), which decides whether to change the rate. That costs a second
--- statement and the upstream's exclusive lock, although only the counts would change.
+-- returns such a row to the controller, which decides whether to change the rate. That costs a second statement and the
+-- upstream's exclusive lock, although only the counts would change.
 --
 -- So the controller marks such a pace as *steady* (`isSteady` in src/engine/decisions/targets/pace/pace-stored.ts), and
 -- this file then adds the successes to the counts in SQL. A test compares the rows that both ways store.

@@ -1,7 +1,7 @@
 -- Stores what a response such as a 429, 503 or 401 means for other jobs. Suppose that a call gets a 429 with
--- `Retry-After: 30`. The *controller* (src/engine/decisions/targets) reads target-state.sql, and decides that the
--- upstream must wait for 30 s. The transaction that stores the call's outcome (a *settle*, fn.settle) then uses this
--- file to take the locks, check that the state is still the one that was read, and write the wait to `targets`.
+-- `Retry-After: 30`. The controller (src/engine/decisions/targets) reads target-state.sql, and decides that the
+-- upstream must wait for 30 s. The settle then uses this file to take the locks, check that the state is still the one
+-- that was read, and write the wait to `targets`.
 --
 -- In each function, `p` has the controller's changes (stored-state.ts in its folder). Three functions write them:
 -- - fn.store_targets: the waits, outages, spacing of calls and reported quota of upstreams, accounts, hosts or limits.
@@ -9,8 +9,8 @@
 -- - fn.store_stops: the lanes that must stop, because the API refuses their credentials.
 
 -- Takes the locks for these changes: upstreams, then limits, then accounts, each sorted, so that two settles cannot
--- deadlock. If a change delays the calls of a whole upstream, its lock is exclusive. It then waits for the *claims* in
--- progress, the transactions that lease jobs, so that none starts a call after this commit.
+-- deadlock. If a change delays the calls of a whole upstream, its lock is exclusive. It then waits for the claims in
+-- progress, so that none starts a call after this commit.
 -- p_shared: more upstreams, which get a shared lock.
 create function fn.lock_for_changes(p jsonb, p_shared text[]) returns void language plpgsql as $$
 declare

@@ -1,9 +1,8 @@
 -- Reads what the worker must know to decide whether a response affects other jobs. Suppose that a call gets a 503.
 -- Whether that begins an outage depends on the failures before it. So fn.settle writes nothing yet, and returns this
--- file's JSON: the ended leases, the settings of their lanes, and the rows of their *targets* (upstreams or accounts
--- whose calls wait together).
+-- file's JSON: the ended leases, the settings of their lanes, and the rows of their targets.
 --
--- From this state, the *controller* (src/engine/decisions/targets) may slow or pause a target, or stop a lane after a
+-- From this state, the controller (src/engine/decisions/targets) may slow or pause a target, or stop a lane after a
 -- 401. Its state.ts explains each JSON field, and target-changes.sql stores its decisions. A healthy target has no row,
 -- so its successes mostly skip all this.
 --

@@ -1,9 +1,9 @@
--- Corrects the counters of rate limits (*windows*) when calls end (fn.settle). The claim has charged each call before
--- it was sent, and now the facts are known:
+-- Corrects the windows when calls end (fn.settle). The claim has charged each call before it was sent, and now the
+-- facts are known:
 -- - A reported cost replaces the estimate. If 1,000 tokens were charged and the response reports 300, then 700 return.
 -- - An unsent call is refunded. So is a call that the API has throttled, under a limit with `counts_throttles` false.
--- - A sliding window counts a call for an extra time, the *margin*, because it could arrive late. The unused part of
---   the margin is given back.
+-- - A sliding window counts a call for an extra margin, because it could arrive late. The unused part of the margin is
+--   given back.
 --
 -- Each lease ends once, so each charge changes once at most. A settle that is repeated, or that follows a takeover,
 -- finds no lease.

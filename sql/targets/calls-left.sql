@@ -1,5 +1,5 @@
--- Tells a claim how many more calls may start at an upstream or account (a *target*). It subtracts the running calls
--- from four bounds, and returns the smallest rest:
+-- Tells a claim how many more calls may start at a target. It subtracts the running calls from four bounds, and returns
+-- the smallest rest:
 -- - the *ramp*: after a 429 or an outage, the calls in flight begin at 1, and double with each response
 -- - the number of concurrent calls above which the API has refused calls (pace.sql)
 -- - the bound for an API that slows down under load (overload.sql)
@@ -57,7 +57,6 @@ begin
                fn.calls_within_quota(target, v_groups, v_lanes));
 end $$;
 
--- A *group* is the jobs of one queue at one upstream. A *lane* is the group's jobs of one tenant and account.
 create function fn.groups_of_target(target sluice.targets) returns int[] language plpgsql stable as $$
 begin
   if target.kind = 'limit' then return fn.groups_under(array[target.name::text collate "default"]); end if;

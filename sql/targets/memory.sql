@@ -1,9 +1,9 @@
 -- Getters and setters for the JSON column `targets.memory`. No other SQL names its members.
 --
--- A *target* is an upstream or account whose calls Sluice pauses or slows after 429s and failures. TypeScript decides
--- this, and keeps its details in this column (src/engine/decisions/targets/state.ts describes them). For example, it
--- stores {"blamed": [{"jobId": …}]} for a job that keeps getting 429s while others succeed. A claim reads that through
--- fn.blamed_jobs, and sends other jobs first.
+-- The controller decides when to pause or slow a target, and keeps its details in this column
+-- (src/engine/decisions/targets/state.ts describes them).
+-- For example, it stores {"blamed": [{"jobId": …}]} for a job that keeps getting 429s while others succeed. A claim
+-- reads that through fn.blamed_jobs, and sends other jobs first.
 --
 -- The functions are independent. They come in four parts: outages, throttles, reported quotas, and the pace. Times with
 -- `ms` are milliseconds since 1970.
@@ -13,13 +13,13 @@ create function fn.have_few_jobs_failed(target sluice.targets) returns boolean l
   select target.memory ? 'isSmall'
 $$;
 
--- During an outage, single calls (*probes*) test the API. Until this time, the probe is a GET of `outage.probe_path`.
--- null: the probe is a job's call.
+-- During an outage, probes test the API. Until this time, the probe is a GET of `outage.probe_path`. null: the probe is
+-- a job's call.
 create function fn.path_probes_until_ms(target sluice.targets) returns float8 language sql immutable as $$
   select (target.memory ->> 'jobProbeMs')::float8
 $$;
 
--- A job that is submitted during an outage can be *invited* to be the next probe (outage.sql). How many were invited.
+-- A job that is submitted during an outage can be invited to be the next probe (outage.sql). How many were invited.
 create function fn.invitation_count(target sluice.targets) returns int language sql immutable as $$
   select coalesce((target.memory #>> '{invited,count}')::int, 0)
 $$;
@@ -64,7 +64,7 @@ create function fn.throttle_took_ms(target sluice.targets) returns float8 langua
   select (target.memory #>> '{wave,tookMs}')::float8
 $$;
 
--- Whether the last throttled call was a bulk call (a *pack*) that can be split in two.
+-- Whether the last throttled call was a pack that can be split in two.
 create function fn.was_pack_throttled(target sluice.targets) returns boolean language sql immutable as $$
   select target.memory #> '{wave,isOfPack}' is not null
 $$;
@@ -93,7 +93,7 @@ create function fn.memory_without_quota_header(target sluice.targets) returns js
   select jsonb_set(target.memory, '{quota,header}', '""', false)
 $$;
 
--- The *pace* is the rate at which calls are evenly spaced. Whether it has reached a rate that the API refuses.
+-- Whether the pace has reached a rate that the API refuses.
 create function fn.knows_pace_ceiling(target sluice.targets) returns boolean language sql immutable as $$
   select target.memory #>> '{pace,ceiling}' is not null
 $$;
@@ -122,7 +122,7 @@ language sql stable as $$
    where right(field.key, 2) = '_s' and field.value > now_s
 $$;
 
--- A pace is *steady* if a success would change only its counters. SQL then counts the successes without TypeScript
+-- A pace is steady if a success would change only its counters. SQL then counts the successes without TypeScript
 -- (sql/settle/steady-pace.sql).
 create function fn.remembers_only_steady_pace(target sluice.targets) returns boolean language sql immutable as $$
   select target.memory -> 'pace' ? 'steady' and fn.memory_without_pace(target) = '{}'

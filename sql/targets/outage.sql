@@ -1,12 +1,12 @@
 -- Lets new jobs through during an outage, because a few bad jobs can look like an API that is down. Suppose that ten
--- bad records get a 500 in a row. Sluice then pauses the upstream or account, and sends only single test calls
--- (*probes*), with growing pauses (src/engine/decisions/targets/outages/outage.ts). Now a user submits a good job. No
--- Retry-After is in force, so two rules may spare that job the wait:
+-- bad records get a 500 in a row. Sluice then pauses the upstream or account, and sends only probes, with growing
+-- pauses (src/engine/decisions/targets/outages/outage.ts). Now a user submits a good job. No Retry-After is in force,
+-- so two rules may spare that job the wait:
 -- - In a *small* outage, few jobs have failed, and only they wait. The claim lets others pass (target-gate.sql).
 -- - Otherwise, the submission *invites* the new job to be the next probe, and ends the pause early. It does so at most
 --   three times, at least a second apart.
 --
--- A *gate* tells a claim how many calls may start, and for which job.
+-- The gate tells a claim how many calls may start, and for which job.
 
 create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
   select fn.was_closed_by_outage(t) and t.ramp is not null and fn.have_few_jobs_failed(t)

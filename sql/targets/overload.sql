@@ -1,7 +1,7 @@
 -- Reads the bound on concurrent calls at an API that slows down under load. Suppose that an API finishes 10 calls a
 -- second, and queues the rest. With 200 calls open, each takes 20 s and may time out. The rule in
 -- src/engine/decisions/targets/overload/overload-rule.ts notices that, and stores a lower `overload_in_flight` in the
--- row of the upstream or account (the *target*).
+-- row of the target.
 --
 -- This file gives that bound to claims (fn.calls_left), and counts the open calls for the rule. Calls through Sluice's
 -- gateway do not count.

@@ -1,19 +1,18 @@
--- Spaces the calls of all replicas evenly. At a *pace* of 10 calls a second, a claim gives its jobs start times 100 ms
--- apart (it *books* them, by fn.judge_pace). fn.charge_paces stores the last start, and the next claim of any replica
--- goes on from there. The worker waits for these times, so the gaps do not depend on how long a claim takes.
+-- Spaces the calls of all replicas evenly. At a pace of 10 calls a second, a claim books its jobs 100 ms apart
+-- (fn.judge_pace). fn.charge_paces stores the last start, and the next claim of any replica goes on from there. The
+-- worker waits for these times, so the gaps do not depend on how long a claim takes.
 --
--- A pace belongs to an upstream or an account (a *target*), and has one of two sources:
+-- A pace belongs to a target, and has one of two sources:
 -- - Learned: the API has refused calls, with the HTTP status in `pace_status`
 --   (src/engine/decisions/targets/pace/pace.ts). A learned pace limits either the rate, or the calls in flight
 --   (`pace_in_flight`).
 -- - Stated: the upstream has `"pace": "even"`, so calls are spread over its rate limits (stated-pace.sql).
 --   `pace_status` is null.
 --
--- p_member is the queue and upstream that the claim serves. A *scope* is an account's key, or '' for the whole
--- upstream.
+-- p_member is the queue and upstream that the claim serves.
 
--- The entry. Returns a *gate*: how many calls the claim may book, from when and how far apart, or else when to ask
--- again.
+-- The entry. Returns a gate that says how many calls the claim may book, from when and how far apart, or else when to
+-- ask again.
 --
 -- The `lead` is the time that the result of a claim needs to reach the worker. With a lead of 20 ms, the claim books
 -- the free starts from 20 to 50 ms ahead. The worker passes about four leads as p_wanted_ms, the time for which it

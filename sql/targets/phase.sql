@@ -1,6 +1,6 @@
--- Names the state of a *target*: an upstream, account, host or rate limit whose calls wait together. Suppose that an
--- API answers 429 with `Retry-After: 30`. Its target is `cooling` for 30 s, and then `probing`: one call tests the API.
--- After a good response, it is `ramping`: the calls in flight double with each response, until it is `open` again.
+-- Names the state of a target. Suppose that an API answers 429 with `Retry-After: 30`. Its target is `cooling` for 30
+-- seconds, and then `probing`: one call tests the API. After a good response, it is `ramping`: the calls in flight
+-- double with each response, until it is `open` again.
 --
 -- The phase is not stored. This file derives it from the row, and is the only SQL that decides anything by `reason`.
 -- src/engine/decisions/targets/phase.ts has the same rules, and a test compares the two. Evenly spaced calls and a

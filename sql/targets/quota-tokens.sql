@@ -2,9 +2,6 @@
 -- the last response says that 10,000 tokens are left. A call that costs 4,000 is running, and the next jobs cost 2,500
 -- each. This file reads these three numbers, and fn.calls_within_quota (quota.sql) concludes that two more calls may
 -- start.
---
--- A *target* is the upstream or account that the report is about. Its jobs wait in *lanes*, one for each queue, tenant
--- and account.
 
 -- The amounts of the last report, each with its reset. limit_name: the rate limit that says what a job costs.
 create function fn.token_quotas(target sluice.targets)
@@ -17,7 +14,7 @@ $$;
 create function fn.tokens_of_call(p_call sluice.running_jobs, p_limit text) returns bigint
 language plpgsql stable as $$
 begin
-  -- A bulk call for several jobs (a pack) has its total costs in `packs`.
+  -- A pack has its total costs in `packs`.
   if p_call.pack_size > 1 then
     return coalesce((select max(c.value::bigint) from sluice.packs p cross join jsonb_each_text(p.costs) c
                       where p.id = p_call.pack_id and (p_limit is null or c.key = p_limit)),

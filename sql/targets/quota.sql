@@ -1,6 +1,6 @@
 -- How many calls may start under the quota that an API reports in its headers, such as `RateLimit-Remaining`.
--- src/engine/decisions/targets/quota/quota.ts stores the last report in the row of the upstream or account (the
--- *target*): `quota_left` calls were left at `quota_at`, and the quota resets at `quota_until`.
+-- src/engine/decisions/targets/quota/quota.ts stores the last report in the row of the target: `quota_left` calls were
+-- left at `quota_at`, and the quota resets at `quota_until`.
 --
 -- Calls that were admitted since `quota_from` may be missing from the report. While they run, they count against it:
 -- with 10 left and 3 running, 7 may start.
@@ -53,8 +53,8 @@ begin
 end $$;
 
 -- How many more calls may start after a reset, before any of them has a response. A reset does not say how much quota
--- returns. So one call goes alone and *asks*: its response is the next report. If a full quota is expected,
--- `quota_size` is more than 1, and that many calls may go together.
+-- returns. So one call goes alone and asks: its response is the next report. If a full quota is expected, `quota_size`
+-- is more than 1, and that many calls may go together.
 create function fn.calls_after_reset(
   target sluice.targets, p_unreported sluice.running_jobs[], p_reset timestamptz, p_now timestamptz
 ) returns bigint language plpgsql stable as $$

@@ -1,9 +1,7 @@
--- Computes the gap between evenly spaced calls (their *pace*) from the rate limits that an admin has stated. For
--- example, a limit of 20 calls a second needs gaps of 50 ms. But an API that allows no burst refuses a call that is a
--- millisecond early. So the gaps begin 3 % wider, at 51.5 ms. Refusals widen this *margin* up to 15 %, or 57.5 ms
+-- Computes the gap of a pace from the rate limits that an admin has stated. For example, a limit of 20 calls a second
+-- needs gaps of 50 ms. But an API that allows no burst refuses a call that is a millisecond early. So the gaps begin at
+-- 51.5 ms, which is 3 % wider. Refusals widen this *margin* up to 15 %, or 57.5 ms
 -- (src/engine/decisions/targets/pace/pace-jitter.ts). pace.sql applies these values.
---
--- A *group* is one queue at the upstream. A *scope* is an account's partition key, or '' for the whole upstream.
 
 -- Three rates in calls per second, from the tightest limit whose period is a minute or less: `quota` (the limit
 -- itself), `fastest` (with the first margin) and `slowest` (with the widest margin that the limit's `slack_ms` allows).
@@ -41,9 +39,9 @@ create function fn.keeps_gaps(p_per_second float8) returns boolean language sql 
   select p_per_second <= 50
 $$;
 
--- Each call has a planned (*booked*) start. If one leaves late, the next must not follow too closely. Returns the least
--- time between two calls of one worker, in milliseconds. It is shorter than the booked gap, so that later calls catch
--- up, but never shorter than the limit needs. At 20 a second, with starts 51.5 ms apart, it is 50 ms.
+-- Each call has a booked start. If one leaves late, the next must not follow too closely. Returns the least time
+-- between two calls of one worker, in milliseconds. It is shorter than the booked gap, so that later calls catch up,
+-- but never shorter than the limit needs. At 20 a second, with starts 51.5 ms apart, it is 50 ms.
 create function fn.write_gap_ms(p_per_second float8, stated fn.stated_pace) returns float8
 language plpgsql immutable as $$
 declare

@@ -1,18 +1,18 @@
 -- Chooses which job may try after the API has refused an account's credentials. Suppose that job 1 of 100 gets a 401.
--- Either the credentials are wrong, or only that job is. So a *stop* begins for its lane, and job 2 tries alone. If
--- that is refused too, job 100 tries (testing-job.sql), and then the lane waits.
+-- Either the credentials are wrong, or only that job is. So a stop begins for its lane, and job 2 tries alone. If that
+-- is refused too, job 100 tries (testing-job.sql), and then the lane waits.
 --
 -- The entry is fn.judge_stop, which runs when a worker claims jobs. The other functions serve it, or the reports.
 -- src/engine/decisions/targets/stop.ts writes the row of `stops`, whose `state` is:
 -- - `asking`: another job may try, as job 2 and job 100 do above. `tries` is 1 after job 2 was refused.
--- - `stopped`: no try is left. One job tries again at `probe_at` (the *probe*). A new job with other headers may try.
+-- - `stopped`: no try is left. One job goes as a probe at `probe_at`. A new job with other headers may try.
 -- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
 
 -- Returns the "gate": how many calls may start, and which jobs to avoid. A job that may itself be at fault is a poor
 -- test of the credentials. There are three kinds:
 -- - `s.refused`: the jobs that this stop has refused.
 -- - `s.suspects`: the jobs that were refused earlier.
--- - `v_cooled`: the jobs whose 429 has just made the others wait (a *cooldown*). Another try may cause another wait.
+-- - `v_cooled`: the jobs whose 429 has just caused a cooldown. Another try may cause another wait.
 -- In a FIFO lane, there is no choice: only the first job tries.
 create function fn.judge_stop(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare

@@ -1,19 +1,19 @@
 -- Tells a claim (sql/claim/5-gates/gates.sql) how many calls may start after a 429, in an outage or under a quota that
--- the API reports. The result is a *gate*: a number of calls and a choice of job, or a time until which none may start.
+-- the API reports. The result is a gate with a number of calls and a choice of job, or a time until which none may
+-- start.
 --
--- Suppose that job A gets a 429 with `Retry-After: 30`. For 30 s, the gate is closed. Then it allows one test call (the
--- *probe*), for another job than A if there is one. After that, the allowed calls grow with each response (the *ramp*).
+-- Suppose that job A gets a 429 with `Retry-After: 30`. For 30 s, the gate is closed. Then it allows one probe, for
+-- another job than A if there is one. After that, the ramp allows more calls with each response.
 --
 -- The input is the rows of `targets`, each for an upstream, account, host or limit (targets.sql). A row's phase
--- (phase.sql) says whether calls wait. If they do not, fn.calls_left says how many may start. A *group* is the jobs of
--- one queue at one upstream, and a *lane* is the group's jobs of one tenant and account.
+-- (phase.sql) says whether calls wait. If they do not, fn.calls_left says how many may start.
 
 -- The entry; the functions after it are its helpers. It combines the rows of an upstream or account (p_scope), its host
 -- and its limits into one gate, in which the strictest row wins (fn.both). A claim calls this once for the whole group
 -- (p_lane null), and then for each lane. The plain case is the `case` on the phase, and then fn.calls_left.
--- p_is_live: the calls are no jobs, but requests that wait at Sluice's HTTP gateway (*live* calls). They
--- ignore an outage and its ramp. They also ignore the limit for a slow API (`overload_in_flight`), but count in it.
--- In a *small* outage, only a few jobs have failed, so the other jobs may still be sent (outage.sql).
+-- p_is_live: live calls ignore an outage and its ramp. They also ignore the limit for a slow API
+-- (`overload_in_flight`), but count in it. In a small outage, only a few jobs have failed, so the other jobs may still
+-- be sent (outage.sql).
 create function fn.judge_targets(
   p_group sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz, p_lane bigint,
   p_is_live boolean
@@ -124,7 +124,7 @@ begin
   choice.avoids := fn.heads_of(array[target.job_id]);
   if choice.kind = 'passing' then return choice; end if;  -- a small outage has already chosen the job
   -- Search the whole lane in two cases. After a failed probe, its first jobs may all be bad. And a job that is
-  -- submitted during an outage may be *invited* to be an early probe (outage.sql), but is at the lane's end.
+  -- submitted during an outage may be invited to be an early probe (outage.sql), but is at the lane's end.
   if has_probe_failed or fn.invited_lane(target) is not null then
     choice.kind := 'anywhere';
   else

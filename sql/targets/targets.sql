@@ -1,9 +1,9 @@
--- Finds the rows of `targets` that apply to some jobs. A *target* is the calls that wait together after a 429 or in an
--- outage. Suppose that a call for the account `acme` gets a 429 from the upstream `crm`. Usually all of `crm` waits,
--- and the row's (kind, name, partition_key) is ('upstream', 'crm', ''). If `acme` has its own origin, or a limit counts
--- each account separately, only `acme` waits: ('upstream', 'crm', 'acme'). That last value is the *scope*.
+-- Finds the rows of `targets` that apply to some jobs. The calls of a target wait together after a 429 or in an outage.
+-- Suppose that a call for the account `acme` gets a 429 from the upstream `crm`. Usually all of `crm` waits, and the
+-- row's (kind, name, partition_key) is ('upstream', 'crm', ''). If `acme` has its own origin, or a limit counts each
+-- account separately, only `acme` waits: ('upstream', 'crm', 'acme'). That last value is the *scope*.
 --
--- A *lane*, the jobs of one tenant and account in a queue, also obeys the rows of its host and of its rate limits.
+-- A lane also obeys the rows of its host and of its rate limits.
 -- A healthy target has no row. src/engine/decisions/targets decides what the rows say, sql/settle/target-changes.sql
 -- stores them, phase.sql derives their phase, and claims obey them through target-gate.sql.
 

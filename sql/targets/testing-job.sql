@@ -3,8 +3,7 @@
 -- This file picks job 1,000, if that was never called. Otherwise, it looks for such a job from a random position on.
 --
 -- It serves the test calls during and after an outage (sql/claim/7-take/probes.sql). It also serves the second try of a
--- *stop*, in which a lane waits after a 401 (stop.sql). A *position* is a job's (rank, seq) in its lane: its priority
--- and age.
+-- stop (stop.sql).
 
 -- A job that was never called, because a job that has failed may always fail. A job that replaces a refused job can
 -- inherit its `throttles` or `failing_since`, and is skipped too. The last job of the lane must be the first choice:

@@ -1,6 +1,6 @@
--- Lets an upstream's accounts wait together if their provider *throttles* token requests: it answers 429, or a 403
--- that does not blame the account. Suppose that 80 accounts need a token, and the provider gives 30 a minute. If each
--- of the other 50 retried by itself, their requests alone could use up the limit for ever.
+-- Lets an upstream's accounts wait together if their provider throttles token requests with a 429, or a 403 that does
+-- not blame the account. Suppose that 80 accounts need a token, and the provider gives 30 a minute. If each of the
+-- other 50 retried by itself, their requests alone could use up the limit for ever.
 --
 -- - Three accounts of one token `host` are throttled with no success there. That host pauses, after their Retry-After.
 -- - Three hosts are throttled with no success anywhere. They may share a limit, so all hosts ('*') pause.

@@ -1,13 +1,13 @@
 -- Fetches OAuth access tokens on demand, so that an idle account is never refreshed. Suppose that a job of the account
 -- `acme` is due, but its token has expired:
--- - The *claim*, the transaction that leases jobs, sets `fetch_at` in the token's row. It also closes the lane, so that
---   later claims skip it (fn.judge_token).
+-- - The claim sets `fetch_at` in the token's row. It also closes the lane, so that later claims skip it
+--   (fn.judge_token).
 -- - A worker (src/engine/io/tokens) leases the fetch (fn.lease_tokens), and calls the OAuth provider.
 -- - The worker stores the token, and wakes the lanes (fn.end_fetch).
 --
 -- The claim and the worker lock the row of the token before they close or wake lanes, so no wake-up is lost.
 
--- Returns a *gate*: open if the lane has a usable token or needs none, otherwise closed, or busy if the token is
+-- Returns a gate that is open if the lane has a usable token or needs none, otherwise closed, or busy if the token is
 -- locked. Requests a fetch if the token is missing or ends soon. The claim calls this only if nothing else delays the
 -- lane.
 create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$

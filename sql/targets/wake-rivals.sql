@@ -3,8 +3,7 @@
 -- it. When one of the five calls ends, fn.settle calls fn.wake_rivals, and the next claim considers `reports` again.
 -- The same happens when a refund gives quota back to a limit.
 --
--- This file finds what to wake, and sql/lanes/wake.sql opens it. A *group* is the jobs of one queue at one upstream,
--- and a *lane* is the group's jobs of one tenant and account.
+-- This file finds what to wake, and sql/lanes/wake.sql opens it.
 
 -- Calls of these lanes have freed room in a limit. Wakes the lanes and groups that may have waited for that room.
 create function fn.wake_rivals(p_lanes bigint[]) returns void language plpgsql

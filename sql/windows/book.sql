@@ -1,8 +1,7 @@
--- Lets a claim (sql/claim/7-take) *book* a call: lease it now for a start in the near future. For example, an empty
--- token bucket that gains a token every 50 ms can book starts in 50 and 100 ms. The worker waits until then.
+-- Lets a claim (sql/claim/7-take) book a call for a start in the near future. For example, an empty token bucket that
+-- gains a token every 50 ms can book starts in 50 and 100 ms. The worker waits until then.
 --
--- The counter of a rate limit is its *window*, and its unused quota is its *room*. The bucket above is stored with -2
--- tokens, so no later claim finds room before those starts (docs/internals/design.md).
+-- That bucket is stored with -2 tokens, so no later claim finds room before those starts (docs/internals/design.md).
 --
 -- The parts, in order: finding a start (fn.next_start_us), charging for it (fn.charge), how long a booking is valid
 -- (fn.booked_permit_ms), taking bookings back (fn.recall), and a refinement for full sliding windows.
@@ -99,8 +98,8 @@ returns table (name text, of_partition boolean, us bigint, cost bigint) language
     from string_to_table(p_charges, ',') x
 $$;
 
--- A call must leave within a short time after its start, its *permit*, and before a fixed window ends. p_gate has both
--- bounds for the job's limits. Returns the milliseconds from p_now_us to the earlier one. null: no rate limit applies.
+-- A call must leave within its permit, and before a fixed window ends. p_gate has both bounds for the job's limits.
+-- Returns the milliseconds from p_now_us to the earlier one. null: no rate limit applies.
 create function fn.booked_permit_ms(p_gate fn.gate, p_start_us bigint, p_now_us bigint) returns float8 language sql immutable as $$
   select least(p_gate.permit_ms + (p_start_us - p_now_us) / 1000::float8, (p_gate.ends_us - p_now_us) / 1000::float8)
 $$;

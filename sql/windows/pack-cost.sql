@@ -1,9 +1,9 @@
--- Computes what a *pack* costs under each rate limit. A pack is one call to a bulk endpoint that carries several jobs.
+-- Computes what a pack costs under each rate limit.
 -- Suppose that it carries 50 jobs that each cost 1. A limit on calls is charged 1, the cost of the most expensive job.
 -- A limit on items (`per_item`) or on estimated costs (`cost_from`) is charged the sum, 50.
 --
 -- The claim uses these functions while it adds jobs to a pack (sql/claim/7-take/packs.sql). Each array has one element
--- for each *window*, the counter of a limit. *Room* is a window's unused quota.
+-- for each window.
 
 create function fn.sums_items(r sluice.rate_limits) returns boolean language sql immutable as $$
   select r.per_item is true or r.cost_from is not null

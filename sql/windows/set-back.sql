@@ -1,8 +1,7 @@
--- Repairs the counter of a rate limit (a *window*) after the database's clock was set back
--- (sql/duties/clock-steps.sql). Suppose that a limit of 100 calls a minute fills at 12:10, and the clock then jumps to
--- 12:00. These calls now lie in the future, and would block the limit for eleven minutes. The repair counts them as
--- made at 12:00, so room returns at about 12:01. No call was really made later than now, so the limit holds, whatever
--- the size of the jump.
+-- Repairs a window after the database's clock was set back (sql/duties/clock-steps.sql). Suppose that a limit of 100
+-- calls a minute fills at 12:10, and the clock then jumps to 12:00. These calls now lie in the future, and would block
+-- the limit for eleven minutes. The repair counts them as made at 12:00, so room returns at about 12:01. No call was
+-- really made later than now, so the limit holds, whatever the size of the jump.
 -- A calendar window follows the clock, and is never repaired.
 
 -- Whether the window has a time in the future, which only a step of the clock can explain.

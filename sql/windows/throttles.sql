@@ -1,13 +1,12 @@
 -- Finds the calls that a rate limit with `"counts_throttles": false` does not count. Suppose that an API allows 1,000
--- calls a day, and does not count a call that it refuses with a 429 (a *throttle*). Sluice has charged that call before
--- sending it. So when the call ends, sql/settle/window-charges.sql refunds it, and the limit's audit skips it.
+-- calls a day, and does not count a throttled call. Sluice has charged that call before sending it. So when the call
+-- ends, sql/settle/window-charges.sql refunds it, and the limit's audit skips it.
 --
 -- A throttle still counts if a gateway in front of the API may have sent it, because the API may have got the call. A
--- bulk call for several jobs (a *pack*) counts unless all its jobs were throttled.
+-- pack counts unless all its jobs were throttled.
 
--- Whether the API itself has throttled a request. A job's call has an outcome and a code. A *question*, which is a poll
--- or a lookup of an earlier call, has a verdict instead. It does not record who has responded, so each of its 5xx
--- counts as a gateway's.
+-- Whether the API itself has throttled a request. A job's call has an outcome and a code. A question has a verdict
+-- instead. It does not record who has responded, so each of its 5xx counts as a gateway's.
 create function fn.is_api_throttle(p_outcome text, p_code text, p_verdict text, p_status int) returns boolean
 language sql immutable as $$
   select (p_outcome = 'throttled' and coalesce(p_code, '') not in ('of_gateway', 'unconfirmed')

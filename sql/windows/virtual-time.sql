@@ -1,13 +1,12 @@
 -- Records how much of a rate limit each tenant and queue has had, so that a claim (sql/claim/3-contest) can serve the
--- one that has had the least. This is start-time fair queuing. A *flow* is one tenant's jobs in one queue at one
--- upstream. The tenant's calls through the gateway (*live* calls) are a separate flow.
+-- one that has had the least. This is start-time fair queuing. The tenant's live calls are a separate flow.
 --
--- Suppose that a limit allows 100 calls, and flow A takes 10. A's *virtual time* grows by 0.1, or by 0.05 if its queue
+-- Suppose that a limit allows 100 calls, and flow A takes 10. A's virtual time grows by 0.1, or by 0.05 if its queue
 -- has twice the lowest weight. Flow B is still at 0, so it goes next. Times are stored relative to the lowest. So a
 -- flow without an entry is at the front, but has no credit for idling.
 --
--- The limit's counter (its *window*) stores the times in `turns`: {"": {tenant: time}, tenant: {flow name: time}}. So
--- tenants take turns, and then the flows of each tenant. sql/lanes/lanes.sql orders the accounts within a flow.
+-- The window stores the times in `turns`: {"": {tenant: time}, tenant: {flow name: time}}. So tenants take turns, and
+-- then the flows of each tenant. sql/lanes/lanes.sql orders the accounts within a flow.
 
 -- The times of a window after flow f has taken this share. p_rivals: the competing flows, including f.
 create function fn.advance_flow(p_times jsonb, f fn.flow, p_rivals fn.flow[], p_share float8) returns jsonb

@@ -1,7 +1,7 @@
 -- The algorithm sliding_window (called by window.sql): at most `limit` calls start in any interval of one period.
 --
--- The period is cut into 100 slots of `width_us`: 600 ms for a limit per minute. Each admitted call adds its cost (its
--- *charge*) to a slot. The ring buffer `ring` has the slots from `tail` to `head`, and `used` is their sum.
+-- The period is cut into 100 slots of `width_us`: 600 ms for a limit per minute. Each admitted call adds its cost to a
+-- slot. The ring buffer `ring` has the slots from `tail` to `head`, and `used` is their sum.
 --
 -- A charge counts for `horizon_us`: the period plus a *margin* of 40 ms (see the first function) and `slack_ms` for the
 -- way to the API. With a `slack_ms` of 25, that is 60.065 s. So when a call is admitted, all calls count that could

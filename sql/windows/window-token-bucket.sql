@@ -1,10 +1,9 @@
 -- The algorithm token_bucket (called by window.sql). With a limit of 600 a minute and a `burst` of 20, the bucket holds
 -- up to 20 tokens, and gains one every 100 ms. Each call takes its cost in tokens. A call may leave a little after its
--- charge (within its *permit*), so at most burst + rate x (t + permit) calls start in any interval of length t.
+-- charge, within its permit, so at most burst + rate x (t + permit) calls start in any interval of length t.
 --
 -- `level` is the number of tokens at `anchor_at`, and `used` is how many are missing, rounded up. The level is below 0
--- after calls that have cost more than was charged, and while calls are *booked*: charged now for a start a moment
--- later.
+-- after calls that have cost more than was charged, and while calls are booked.
 
 -- How many tokens the bucket holds: `burst`, or else the tokens of one second, rounded up.
 create function fn.bucket_size(r sluice.rate_limits) returns bigint language sql immutable as $$

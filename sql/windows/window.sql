@@ -1,9 +1,9 @@
--- The arithmetic of rate limits. Suppose that the limit `r` allows 100 calls a minute, and its counter `w` (a *window*)
--- has admitted 97. These pure functions say that there is room for 3 more, and when a fourth may start. A caller first
--- *rolls* the window to the present, which drops the calls that no longer count.
+-- The arithmetic of rate limits. Suppose that the limit `r` allows 100 calls a minute, and its window `w` has admitted
+-- 97. These pure functions say that there is room for 3 more, and when a fourth may start. A caller first *rolls* the
+-- window to the present, which drops the calls that no longer count.
 --
--- To *charge* a call is to add its cost to the window. Its *permit* is the short time within which it must then leave.
--- Times are microseconds since 1970. The largest integer, 2147483647, stands for "unlimited".
+-- To *charge* a call is to add its cost to the window. The call must then leave within its permit. Times are
+-- microseconds since 1970. The largest integer, 2147483647, stands for "unlimited".
 --
 -- The main functions come first: fn.window_roll, fn.window_room, fn.window_opens_us and fn.window_charge. Most others
 -- only choose the function of the limit's algorithm, each of which has its own file. A property test compares them with

@@ -66,7 +66,7 @@ begin
   return cardinality(expired);
 end $$;
 
--- Runs the due *checks*: stored requests to release the next job of an ordering key (sql/order/checks.sql).
+-- Runs the due checks of ordering keys (sql/order/checks.sql).
 --
 -- While another session keeps a snapshot open, deleted checks stay in the index, and each search reads past them. So
 -- after a search of over 1,000 entries, the worker skips the old part of the index for two seconds. Its memory

@@ -2,14 +2,13 @@
 -- runs one call. This is step 2 of fn.claim, which leases jobs to a worker.
 --
 -- Suppose that 32 slots are free, the queue `mail` has the weight 3, and `reports` has the weight 1. The first round
--- *offers* 24 slots to `mail` and 8 to `reports`, and fn.run_contest leases jobs for each offer. If `reports` has only
+-- offers 24 slots to `mail` and 8 to `reports`, and fn.run_contest leases jobs for each offer. If `reports` has only
 -- five jobs, a second round offers the other three slots to `mail`. A queue's `reserved_slots` are set aside first.
 --
--- Offers go to *groups*: a group is the jobs of one queue at one upstream. A worker whose calls are fast also
--- *prefetches*: it leases extra jobs, which wait in its memory for a slot.
+-- Offers go to groups. A worker whose calls are fast also prefetches extra jobs, which wait in its memory for a slot.
 
 -- Runs rounds of offers to the groups p_due, until no slot or no job is left. Returns the claim with its new leases. A
--- *ticket* is a call that waits at Sluice's gateway. It needs no slot, so the first round takes tickets in any case.
+-- ticket needs no slot, so the first round takes tickets in any case.
 create function fn.offer_slots(p_claim fn.claim_state, p_due int[]) returns fn.claim_state language plpgsql as $$
 declare
   contending int[] := p_due;
@@ -40,7 +39,7 @@ begin
       p_claim := fn.run_contest(p_claim, offer.id, offered, cardinality(p_due) > 1);
       calls := fn.count_of(p_claim.used, offer.id) - used_before
                + prefetch_before - fn.count_of(p_claim.prefetch, offer.id);
-      -- Add these calls, divided by the weight, to the group's usage (its *virtual time*). The lowest is offered first.
+      -- Add these calls, divided by the weight, to the group's virtual time. The lowest is offered first.
       if calls > 0 and cardinality(p_due) > 1 then
         p_claim.memory := jsonb_set(p_claim.memory, '{slots}', fn.advance_time(
           p_claim.memory -> 'slots', offer.id::text, p_due::text[], calls / offer.weight / fn.nominal_capacity()));

@@ -1,12 +1,11 @@
--- Writes the results of fn.run_contest, the loop in which a claim leases jobs under rate limits. It stores the limits'
--- counters (*windows*), and decides when claims should next read each *group*: the jobs of one queue at one upstream.
+-- Writes the results of fn.run_contest, the loop in which a claim leases jobs under rate limits. It stores the windows,
+-- and decides when claims should next read each group.
 --
 -- Suppose that the claim has used the last two calls of a limit of 100 a minute, and three jobs are left. This file
--- stores the count of 100, and *closes* the group: `closed_by` is `window`, and `opens_at` is about when room returns.
+-- stores the count of 100, and closes the group: `closed_by` is `window`, and `opens_at` is about when room returns.
 -- Claims skip the group until then. If the jobs were left only for lack of free slots, the group stays open.
 --
--- A group has one *flow* for each tenant, and a flow has one *lane* for each account. A flow's *gate* says why it must
--- wait, and until when.
+-- A flow's gate says why it must wait, and until when.
 
 -- Stores the counters of the rate limits. A limit with the scope `process` is counted in the worker's memory.
 create function fn.close_contest(p_claim fn.claim_state, p_contest fn.contest) returns fn.claim_state
@@ -27,9 +26,9 @@ begin
   return p_claim;
 end $$;
 
--- Decides when claims next read the group p_nth. It stays open if a flow could give more jobs (is *active*) or has an
--- open gate. If none of its lanes is open, the group is closed with the reason `rest` until a lane opens. Otherwise, it
--- is closed until the earliest gate of its flows opens.
+-- Decides when claims next read the group p_nth. It stays open if a flow could give more jobs or has an open gate. If
+-- none of its lanes is open, the group is closed with the reason `rest` until a lane opens. Otherwise, it is closed
+-- until the earliest gate of its flows opens.
 create function fn.close_member(p_claim fn.claim_state, p_contest fn.contest, p_nth int) returns fn.claim_state
 language plpgsql as $$
 declare

@@ -1,10 +1,9 @@
 -- Shares a scarce rate limit fairly among tenants and queues. This is step 3 of a claim, which leases jobs to a worker.
 -- Suppose that tenants A and B wait for one limit of 100 calls a minute. A has had 60 calls, and B 20. When the limit
--- has room again, a loop *visits* B: it leases a few of B's jobs, adds them to B's usage, and compares again
+-- has room again, a loop visits B: it leases a few of B's jobs, adds them to B's usage, and compares again
 -- (next-flow.sql). It ends when the worker's slots on offer are filled, or no job can start.
 --
--- That loop is the *contest*. fn.run_contest runs it, and the other functions are helpers. Each competitor is a
--- *flow*: one tenant's jobs in one *group*, which is a queue at an upstream.
+-- That loop is the contest. fn.run_contest runs it, and the other functions are helpers. Each competitor is a flow.
 
 -- Leases jobs for the p_starts slots that fn.offer_slots has offered to p_group, and returns the claim with these
 -- leases. p_has_others: other groups are due too. Those that wait for the same limit may join, so `members` lists the
@@ -15,7 +14,7 @@
 create function fn.run_contest(p_claim fn.claim_state, p_group int, p_starts int, p_has_others boolean)
 returns fn.claim_state language plpgsql as $$
 declare
-  -- 1. Lock the counters of the rate limits (the *windows*), and find the flows that compete (open.sql).
+  -- 1. Lock the windows, and find the flows that compete (open.sql).
   v_contest fn.contest := fn.open_contest(p_claim, p_group, p_has_others);
   v_now timestamptz := fn.at_us(v_contest.now_us);
   active_flows int := cardinality(v_contest.flows);
@@ -100,9 +99,9 @@ language sql stable as $$
   select case when f.is_live then greatest(1, c.live_slots) else least(p_offered, fn.slots_open_to(c, m.lane_group)) end
 $$;
 
--- How many extra jobs a visit may *prefetch*. They wait in the worker for a slot of their group, so the group must have
--- a slot. Calls that are evenly spaced or counted in flight must not wait there. Jobs for bulk calls stay
--- in the database, where more jobs can join them.
+-- How many extra jobs a visit may prefetch. They wait in the worker for a slot of their group, so the group must have a
+-- slot. Calls that are evenly spaced or counted in flight must not wait there. Jobs for bulk calls stay in the
+-- database, where more jobs can join them.
 create function fn.visit_prefetch(c fn.claim_state, m fn.contender, f fn.flow, p_starts int) returns int
 language sql stable as $$
   select case when f.is_live or m.tracks_in_flight or m.is_paced or p_starts + fn.count_of(c.used, f.group_id) = 0

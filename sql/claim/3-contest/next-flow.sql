@@ -1,10 +1,9 @@
 -- Chooses whose jobs a claim leases next when several tenants or queues wait for the same rate limit. The candidates
--- are *flows*: the jobs of one tenant, in one queue, at one upstream.
+-- are flows.
 --
--- Each limit's counter (its *window*) records what share of the limit each tenant and flow has had. That share is its
--- *virtual time* (sql/windows/virtual-time.sql). Suppose that a limit allows 100 calls, tenant A has had 30, and tenant
--- B 10. A's time is then 0.2 higher, so fn.run_contest serves B. Among B's flows, the one with the lowest time goes
--- first.
+-- Each window records what share of the limit each tenant and flow has had. That share is its virtual time
+-- (sql/windows/virtual-time.sql). Suppose that a limit allows 100 calls, tenant A has had 30, and tenant B 10. A's time
+-- is then 0.2 higher, so fn.run_contest serves B. Among B's flows, the one with the lowest time goes first.
 
 -- The index of the next flow. A flow's *lead* in a window is its time less the lowest time there. Under several limits,
 -- its largest lead counts: a flow with leads of 0.2 and 0.2 goes before one with 0 and 0.3. A tie goes to the earlier
@@ -28,7 +27,7 @@ begin
      group by x.nth order by p_flows[x.nth].is_owed is not true, max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
 end $$;
 
--- Names the windows whose times decide the order of the flows of a *group*, which is one queue at one upstream:
+-- Names the windows whose times decide the order of the flows of a group:
 -- - the windows that are full;
 -- - if none is full, the fullest one;
 -- - instead of the fullest, fn.own_times if the group's calls are evenly spaced (`is_paced`) or it has no window.

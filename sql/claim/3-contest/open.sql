@@ -2,12 +2,12 @@
 --
 -- Suppose that a worker is about to take jobs from the queue `mail`. Its rate limit is full, and the queue `reports`
 -- waits for the same limit. If `mail` were served alone, it would take each call that becomes free. So this file locks
--- the limit's counter (its *window*), adds `reports` as a rival, and lists the tenants of both with their past usage.
+-- the limit's window, adds `reports` as a rival, and lists the tenants of both with their past usage.
 --
 -- fn.open_contest is the entry. It collects the rivals with fn.rivals_among, and then their tenants with fn.find_flows.
 
--- A *group* is the jobs of one queue at one upstream. The contest's `members` are p_group and its rivals, as far as
--- they can be locked and may send. p_has_others: the claim has found other groups with due jobs too.
+-- The contest's `members` are p_group and its rivals, as far as they can be locked and may send. p_has_others: the
+-- claim has found other groups with due jobs too.
 create function fn.open_contest(p_claim fn.claim_state, p_group int, p_has_others boolean) returns fn.contest
 language plpgsql as $$
 declare
@@ -52,7 +52,7 @@ begin
         groups := groups || fn.rivals_among(fn.groups_under_rules(array[new_windows[v_index].rule]), groups);
       end if;
     end loop;
-    -- If all calls to the upstream are spaced out to one rate (its *pace*), its other groups are rivals too.
+    -- If the upstream has a pace, its other groups are rivals too.
     if v_member.is_paced then
       groups := groups || fn.rivals_among(
         array(select g.id from sluice.lane_groups g where g.upstream = (v_member.lane_group).upstream), groups);
@@ -81,8 +81,8 @@ begin
 end $$;
 
 -- The groups among p_groups, other than p_known, that could use the limit: they are due, or wait only for quota, a pace
--- or a FIFO order. A group's jobs wait in *lanes*, one for each tenant and account. If all its lanes must wait
--- (`rest`), the group counts only if one of them sends one call at a time (spaced-lanes.sql).
+-- or a FIFO order. If all its lanes must wait (`rest`), the group counts only if one of them sends one call at a time
+-- (spaced-lanes.sql).
 create function fn.rivals_among(p_groups int[], p_known int[]) returns int[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -98,8 +98,8 @@ begin
      order by g.served_at, g.id limit fn.max_groups());
 end $$;
 
--- Adds a *flow* for each tenant of each member: that tenant's jobs in the group. If flows must compete, it also loads
--- their past usage from the windows' column `turns` into `times`.
+-- Adds a flow for each tenant of each member. If flows must compete, it also loads their past usage from the windows'
+-- column `turns` into `times`.
 create function fn.find_flows(p_contest fn.contest, p_claim fn.claim_state) returns fn.contest language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_contest.now_us);

@@ -1,10 +1,10 @@
--- Keeps a claim from spending all its time on jobs that cannot start. A claim reads about 160 *lanes* at most
--- (`lanes_left`). A lane is the jobs of one tenant and account, in one queue at one upstream.
+-- Keeps a claim from spending all its time on jobs that cannot start. A claim reads about 160 lanes at most
+-- (`lanes_left`).
 --
 -- Suppose that several queues have dozens of tenants that wait for a full rate limit, and a later queue could start its
 -- jobs. The claim would read 160 blocked lanes and return nothing. So once fewer than 80 reads are left, fn.run_contest
--- drops each tenant whose turn (a *visit*) takes no job. If that tenant must wait, the other tenants of its queue and
--- upstream are dropped too, unread. In the code, a queue at an upstream is a *group*, and a tenant's part is a *flow*.
+-- drops each tenant whose visit takes no job. If that tenant must wait, the other tenants of its queue and upstream are
+-- dropped too, unread.
 
 create function fn.must_spare_lanes(c fn.claim_state, r fn.flow_result) returns boolean language sql immutable as $$
   select r.picks = '{}' and c.lanes_left < 80

@@ -1,6 +1,6 @@
--- Lets a claim lease several jobs of a FIFO lane at once, as a *run*. A claim and a settle for each call would take
+-- Lets a claim lease several jobs of a FIFO lane at once, as a run. A claim and a settle for each call would take
 -- longer than a fast API does. Suppose that the calls of a lane take 20 ms. The claim then leases 10 jobs: the first,
--- and nine *followers*. All are charged, have permits and count as in flight, so no other replica enters the lane.
+-- and nine followers. All are charged, have permits and count as in flight, so no other replica enters the lane.
 --
 -- The worker (src/engine/worker/fifo-runs.ts) still makes one call at a time. After each success, it asks
 -- fn.release_follower for the next job. Until then, a follower has a `run_stamp`, and is as good as a waiting job: a

@@ -1,5 +1,5 @@
--- Says how many of a worker's free slots a *group* may fill: the jobs of one queue at one upstream. A slot runs one
--- call. The claim (fn.run_contest) obeys two bounds:
+-- Says how many of a worker's free slots a group may fill. A slot runs one call. The claim (fn.run_contest) obeys two
+-- bounds:
 -- - A queue's `reserved_slots` stay free for that queue.
 -- - If there are several upstreams, each may use only 7/8 of all slots, so that calls that hang at one API do not block
 --   the others. If 20 of 32 slots wait for one API and 12 are free, that API gets only 8 more.

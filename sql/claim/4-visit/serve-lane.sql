@@ -1,11 +1,10 @@
--- Takes jobs from one *lane* during a claim. A lane is the jobs of one tenant and account, in one queue at one
--- upstream. The caller, fn.serve_flow, has checked the rules that all accounts share. This file adds the lane's own
--- rules, such as its FIFO order, its OAuth token and the rate limits that count each account (partition key)
--- separately.
+-- Takes jobs from one lane during a claim.
+-- The caller, fn.serve_flow, has checked the rules that all accounts share. This file adds the lane's own rules, such
+-- as its FIFO order, its OAuth token and the rate limits that count each account (partition key) separately.
 --
 -- Suppose that each account may make 10 calls a minute, and this one has made 8. fn.serve_lane takes two jobs, and
--- stores 10 in the limit's counter, its *window*. It then *closes* the lane, so that claims skip it until the limit has
--- room. Other accounts go on.
+-- stores 10 in the limit's window. It then closes the lane, so that claims skip it until the limit has room. Other
+-- accounts go on.
 --
 -- fn.serve_lane is the entry. Its helpers follow in the order of its three steps.
 
@@ -85,9 +84,9 @@ begin
   return taken;
 end $$;
 
--- Only for a slow worker. A claimed call must be sent within a short time, its *permit*. If the worker was too slow for
--- that, it asks for more milliseconds, by lane (`lanes`) or by queue and upstream (`groups`). This applies the larger
--- request to `v`. If one of the lane's limits is a token bucket, the requests under `buckets` count instead.
+-- Only for a slow worker. A claimed call must be sent within its permit. If the worker was too slow for that, it asks
+-- for more milliseconds, by lane (`lanes`) or by queue and upstream (`groups`). This applies the larger request to `v`.
+-- If one of the lane's limits is a token bucket, the requests under `buckets` count instead.
 create function fn.with_longer_permit(v fn.visit, l sluice.lanes) returns fn.visit language plpgsql as $$
 declare
   rules sluice.rate_limits[] := fn.partition_rules(v.member, l, (v.flow).is_live);
@@ -135,7 +134,7 @@ begin
   return fn.new_judged_lane(gate => gate, windows => own, now_us => v_now_us);
 end $$;
 
--- Other queues or tenants may have lanes with the same partition key (*siblings*), which charge the same windows. If a
+-- Other queues or tenants may have sibling lanes with the same partition key, which charge the same windows. If a
 -- window is full or calls are evenly spaced, this leaves the siblings their share (siblings.sql).
 create function fn.yield_to_siblings(p_judged fn.judged_lane, f fn.flow, l sluice.lanes) returns fn.judged_lane
 language plpgsql as $$

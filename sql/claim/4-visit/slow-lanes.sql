@@ -1,12 +1,12 @@
 -- Keeps one account's slow calls or large responses from blocking a worker. Suppose that a worker has 32 slots, and one
 -- account's calls take 20 s, while the others take 50 ms. The slow calls would soon fill all slots. So a claim
--- (fn.serve_flow) applies three rules to each *lane*, which is the jobs of one tenant and account in a queue. The first
--- two apply only if accounts have their own hosts, or under a `by_partition` limit.
+-- (fn.serve_flow) applies three rules to each lane. The first two apply only if accounts have their own hosts, or under
+-- a `by_partition` limit.
 -- - Slow lanes leave the slots that fast lanes need, and at least a quarter: here, they get 24 at most. The worker
 --   measures both kinds (src/engine/worker/slot-shares.ts).
 -- - Any lane may turn out slow, so it gets at most 7/8 of its upstream's slots if there are other accounts or tenants.
--- - An upstream or account (a *target*) is *full* if its responses have filled their memory in this worker
---   (src/engine/worker/answer-memory.ts). This worker then takes none of its jobs, but other workers may.
+-- - A target is *full* if its responses have filled their memory in this worker (src/engine/worker/answer-memory.ts).
+--   This worker then takes none of its jobs, but other workers may.
 --
 -- The claim begins with fn.slot_shares_of, which counts the slots that are left. For each lane, fn.jobs_within_share
 -- says how many jobs it may start, and fn.use_share subtracts them. The last two functions serve the third rule.

@@ -1,24 +1,23 @@
--- A worker asks for jobs with a *claim*, in which tenants and queues take turns (fn.run_contest). This file is step 4:
--- one such turn, called a *visit*. It serves a *flow*: one tenant's jobs in one queue at one upstream. The flow keeps
--- the jobs of each account in a separate *lane*.
+-- A worker asks for jobs with a claim, in which tenants and queues take turns (fn.run_contest). This file is step 4:
+-- the visit. It serves one flow.
 --
 -- Suppose that the visit may take 12 jobs, and three accounts have had equally many calls. It locks their three lanes,
 -- and takes four jobs from each (serve-lane.sql). A lane that has had fewer calls has a lower `virtual_time`, and goes
--- first. The counters of the shared rate limits (*windows*) are charged in memory, and fn.close_contest stores them.
+-- first. The windows of the shared rate limits are charged in memory, and fn.close_contest stores them.
 --
 -- The entry is fn.serve_flow. Its helpers follow roughly in the order of its steps: fn.judge_flow (1),
 -- fn.lock_first_lanes (2), fn.add_taken and fn.leave_lane (3), and fn.end_visit (4).
 
 -- Picks up to p_jobs jobs from the flow's lanes. The worker has free slots for p_slots of them. p_member describes the
--- flow's *group*: its queue at its upstream, for all tenants.
--- A *gate* says whether jobs must wait, why, and until when. The gate of the result is open if the flow can go on, or
--- if only this worker must wait. In the result, `is_over` ends this visit, and `has_more` asks for another.
+-- flow's group, for all tenants.
+-- The gate of the result is open if the flow can go on, or if only this worker must wait. In the result, `is_over` ends
+-- this visit, and `has_more` asks for another.
 --
 -- Plain jobs need only the four numbered steps. Each exception has its own file:
 --   ../next-calls.sql            another worker has opened connections for these jobs, so this worker leaves them
 --   slow-lanes.sql               slow calls or large responses limit a lane's share of the worker (`shares`)
 --   ../7-take/retry-slots.sql    retries that hang leave some slots free (`retry_slots`)
---   ../7-take/other-tickets.sql  a *live* flow has no jobs, but calls that wait at the gateway (*tickets*)
+--   ../7-take/other-tickets.sql  a live flow has no jobs, but tickets
 --   ../7-take/packs.sql          several jobs share one bulk call (`pack_entries`, `fills_packs`, `pack_bytes`)
 create function fn.serve_flow(
   p_member fn.contender, p_flow fn.flow, p_windows fn.locked_window[], p_jobs int, p_slots int, p_claim fn.claim_state,
@@ -134,9 +133,8 @@ begin
       or (gate.choice).kind <> 'in_order';
   end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
-  -- A rate limit or an even spacing of calls (a *pace*) may delay calls. The claim can then lease (*book*) a job for a
-  -- start up to `horizon_us`. That depends on how often workers claim (`beat`). `permit_ms` is the time within which an
-  -- admitted call must leave.
+  -- A rate limit or a pace may delay calls. The claim can then book a job for a start up to `horizon_us`. That depends
+  -- on how often workers claim (`beat`). `permit_ms` is the time within which an admitted call must leave.
   if gate.permit_ms is not null or p_member.has_targets or p_member.is_paced then
     if fn.may_book(p_member, p_windows) then p_member.beat := p_claim.beat; end if;
     p_windows := fn.with_permit(p_windows, gate.permit_ms);
@@ -206,8 +204,8 @@ begin
   p_visit.closable := case when (p_visit.member).has_lane_gates then fn.lock_to_close(v_ids) else '{}' end;
   p_visit.front_time := p_lanes[1].virtual_time;
   p_visit.has_several_lanes := cardinality(p_lanes) > 1;
-  -- Only at a failing API: the next call is a *probe*, which tests the API, and which should avoid certain jobs, such
-  -- as the one that was refused. A lane with only such jobs leaves the probe to another lane, if there is one.
+  -- Only at a failing API: the next call is a probe, which should avoid certain jobs, such as the one that was refused.
+  -- A lane with only such jobs leaves the probe to another lane, if there is one.
   if (p_visit.gate).choice.avoids is not null then
     p_visit.gate.choice.needs_other_job := p_visit.has_several_lanes;
   end if;

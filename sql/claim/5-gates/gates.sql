@@ -2,12 +2,11 @@
 -- its rate limits have room: a pause, a FIFO order, refused credentials, an even spacing of calls, a Retry-After and an
 -- outage.
 --
--- Each rule returns a *gate*: how many calls may start, or else why none may, and until when. fn.both combines two
--- gates. For example, a FIFO queue allows one call. If its API has just answered 429 with `Retry-After: 30`, the
+-- Each rule returns a gate, which says how many calls may start, or else why none may, and until when. fn.both combines
+-- two gates. For example, a FIFO queue allows one call. If its API has just answered 429 with `Retry-After: 30`, the
 -- combined gate allows none for 30 s, with the reason `cooldown`.
 --
--- fn.try_lock_member and fn.judge_group check once for a whole *group*, the jobs of one queue at one upstream.
--- fn.judge_lane then checks each *lane*, the group's jobs of one tenant and account.
+-- fn.try_lock_member and fn.judge_group check once for a whole group. fn.judge_lane then checks each of its lanes.
 
 -- Returns a group's settings and the gate that all its lanes share, as a fn.contender (sql/basics/types.sql explains
 -- its fields). Locks keep the definitions and cooldowns unchanged until the commit. All fields are null if it cannot
@@ -49,20 +48,18 @@ begin
   v_member.pack_entries := v_found.pack_entries;
   v_member.has_hosts := v_found.has_hosts;
   v_member.has_targets := v_found.has_hosts or v_group.partition_limits <> '{}';
-  -- The group's gate: a pause, or else the waits in the table `targets`. A *target* is the upstream or account that a
-  -- 429 makes wait.
+  -- The group's gate: a pause, or else the waits in the table `targets`.
   if fn.is_paused(v_found.queue) then
     v_member.gate := fn.closed_gate('infinity', 'queue_paused', v_group.queue);
   elsif v_found.is_paused then
     v_member.gate := fn.closed_gate('infinity', 'upstream_paused', v_group.upstream);
   elsif v_found.has_target_rows then
-    -- An outage delays jobs, but not calls through the gateway (*live* calls). So it is left out here, and
-    -- fn.judge_flow adds it for jobs.
+    -- An outage delays jobs, but not live calls. So it is left out here, and fn.judge_flow adds it for jobs.
     v_member.gate := fn.judge_group(v_member, fn.at_us(fn.clock_us()), p_is_live => true);
   else
     v_member.gate := fn.open_gate();
   end if;
-  -- A *pace* spaces the calls evenly. The mode `even` always does so, and `auto` only once a target has a pace.
+  -- The mode `even` always does so, and `auto` only once a target has a pace.
   if v_found.pace_mode = 'even' then
     v_member.pace_mode := 'even';
   elsif v_found.has_target_rows and v_found.pace_mode <> 'off' then
@@ -149,7 +146,7 @@ begin
     gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
 end $$;
 
--- Whether a group may *book*: lease jobs now that start a moment later. p_windows: the counters of its shared limits.
+-- Whether a group may book jobs. p_windows: the counters of its shared limits.
 -- - Not under `max_in_flight`: a booked call counts as in flight, so it would waste a place.
 -- - A pace or a small token bucket cannot save up, so the time until a booked start is lost to other jobs. That is
 --   harmless only if they would all have to wait as long: each limit covers just this one whole upstream.

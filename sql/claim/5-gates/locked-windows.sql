@@ -1,10 +1,10 @@
--- Locks the counters of rate limits (*windows*) for a claim, and brings them up to date. Suppose that a limit allows
--- 100 calls a minute, and its row has counted 98, of which 30 are too old to count. The claim locks the row, so that no
--- other replica can use the same quota, and *rolls* the count forward to 68. sql/windows has the algorithms.
--- fn.open_contest does this for shared limits, and fn.serve_lane for limits that count each account (partition key).
+-- Locks the windows for a claim, and brings them up to date. Suppose that a limit allows 100 calls a minute, and its
+-- row has counted 98, of which 30 are too old to count. The claim locks the row, so that no other replica can use the
+-- same quota, and rolls the count forward to 68. sql/windows has the algorithms. fn.open_contest does this for shared
+-- limits, and fn.serve_lane for limits that count each account (partition key).
 --
--- This file also computes the *permit*: how long the worker has to send a claimed call, here 600 ms. A later call could
--- reach the API after its charge has stopped counting, and so exceed the limit.
+-- This file also computes the permit, which is here 600 ms. A later call could reach the API after its charge has
+-- stopped counting, and so exceed the limit.
 
 -- Locks the windows of these limits. A window has no row until its first charge. A limit with the scope `process`
 -- counts each worker apart, so its window is no row, but a token bucket in p_memory, the JSON that the worker passes

@@ -1,5 +1,5 @@
 -- Step 6 of a claim: keeps cheap jobs, or jobs under fewer limits, from starving a job that does not fit its rate
--- limit. A *window* is the counter of a limit, and *room* is its unused quota.
+-- limit.
 --
 -- Suppose that the next job in the fair order costs 10, and the window has room for 6. In a few seconds, 7 more return.
 -- Jobs that cost 1 could take all room as it returns, and the large job would never start. So fn.block_lane *saves* 3

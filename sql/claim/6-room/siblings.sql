@@ -1,12 +1,12 @@
 -- Shares one account's rate limit fairly among queues and tenants. Suppose that a `by_partition` limit gives each
--- account 100 calls a minute, and the account `acme` has a backlog in the queues `mail` and `reports`. These two
--- *lanes* are *siblings*: they charge the same counter (*window*). A claim serves them separately, so `mail` could take
--- every call that becomes free. But if `mail` has had 20 calls more, fn.serve_lane first sets 20 aside for `reports`.
--- The code calls that difference a *lead* of 0.2, and reads it from the window's column `turns`.
+-- account 100 calls a minute, and the account `acme` has a backlog in the queues `mail` and `reports`. These two lanes
+-- are *siblings*: they charge the same window. A claim serves them separately, so `mail` could take every call that
+-- becomes free. But if `mail` has had 20 calls more, fn.serve_lane first sets 20 aside for `reports`. That difference
+-- is a lead of 0.2. It comes from the window's column `turns`.
 --
 -- A sibling that can use its quota at once gets it as `saved`. A *spaced* sibling sends one call at a time, because it
--- is FIFO or its calls are evenly spaced (*paced*). It joins the `waiters`, for which fn.keep_room keeps only as much
--- as they can use (spaced-lanes.sql).
+-- is FIFO or has a pace. It joins the `waiters`, for which fn.keep_room keeps only as much as they can use
+-- (spaced-lanes.sql).
 
 -- Saves room for the siblings that p_lane leads, and wakes them. p_own: all windows of the lane's partition key.
 -- p_is_paced: the calls of the partition are spaced, so siblings at the same upstream also take turns at the starts.
@@ -29,7 +29,7 @@ declare
   could_start boolean;
 begin
   p_window.rivals := array[p_flow];
-  -- For each sibling that could use this window, decide what to set aside. A *flow* is a tenant's jobs in one queue.
+  -- For each sibling that could use this window, decide what to set aside.
   for v_sibling in select * from fn.siblings_of(v_groups, p_window, p_flow, p_lane) loop
     v_waiter := fn.waiter_of(v_sibling.lane_group, v_sibling.lane, v_sibling.weight, v_now);
     v_waiter.cost := (fn.next_costs(v_sibling.id, array[p_window]))[1];

@@ -3,9 +3,9 @@
 -- while the first waits for its running call. So if the limit resets in 5 s, a claim keeps 5 calls for the FIFO queue.
 -- It never keeps more than the *lag*: if the FIFO queue has had only 3 calls fewer than the other, it keeps 3.
 --
--- The code does this for each *lane*: the jobs of one tenant and account in a queue. There are two entries. First,
--- fn.add_waiters notes the slow lanes as `waiters` in the limit's counter (its *window*). Then, before fn.serve_lane
--- takes jobs from another lane, fn.keep_room computes how much quota (*room*) must stay unused.
+-- The code does this for each lane. There are two entries. First, fn.add_waiters notes the slow lanes as `waiters` in
+-- the limit's window. Then, before fn.serve_lane takes jobs from another lane, fn.keep_room computes how much room must
+-- stay unused.
 
 -- Sets `kept`, the room that p_lane leaves to the waiters. If they can make 5 calls by some future moment, and the
 -- limit gives room for 2 back by then, 3 must be kept. This is computed for a few moments, and the largest result
@@ -41,7 +41,7 @@ begin
   returned := returned || (p_window.state).used;
   with waiter as (
     -- Each waiter's lag behind p_lane. All waiters of another tenant share one lag, and so do all waiters of another
-    -- *group* (a queue at an upstream). `rival` is the key by which they share it.
+    -- group. `rival` is the key by which they share it.
     select case when (w.flow).lane_tenant <> p_flow.lane_tenant then (w.flow).lane_tenant
                 when (w.flow).group_id <> p_flow.group_id then ' ' || (w.flow).group_id
                 else '  ' || w.lane_id end as rival,  -- the spaces keep the three kinds of key apart
@@ -65,9 +65,9 @@ begin
   return p_window;
 end $$;
 
--- Adds these lanes as waiters to the windows of the limits p_contested. A lane waits for its FIFO order, or for a
--- *pace*: an even gap between calls. Most are *closed*, so that claims skip them for now. The caller can also pass open
--- ones: they wait for a pace, or another transaction has locked them.
+-- Adds these lanes as waiters to the windows of the limits p_contested. A lane waits for its FIFO order, or for a pace.
+-- Most are closed, so that claims skip them for now. The caller can also pass open ones: they wait for a pace, or
+-- another transaction has locked them.
 create function fn.add_waiters(
   p_windows fn.locked_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[], p_now timestamptz
 ) returns fn.locked_window[] language plpgsql as $$

@@ -1,10 +1,9 @@
--- Lets a claim (fn.take) lease a job now for a start a moment later, so that one claim serves several starts. This is a
--- *booking*. Suppose that a token bucket is empty, and gains a token every 50 ms. The claim books one job to start in
--- 50 ms, and the next in 100 ms. It charges the limit for these times, and the worker waits for them.
+-- Lets a claim (fn.take) lease a job now for a start a moment later, so that one claim serves several starts. Suppose
+-- that a token bucket is empty, and gains a token every 50 ms. The claim books one job to start in 50 ms, and the next
+-- in 100 ms. It charges the limit for these times, and the worker waits for them.
 --
--- The *gate*, the verdict of all rules for these jobs, has the *horizon* at which bookings end: 250 ms ahead at most. A
--- job whose calls are evenly spaced (*paced*) is always booked, and so is each job behind a booked one.
--- sql/windows/book.sql has the arithmetic.
+-- The gate has the *horizon* at which bookings end: 250 ms ahead at most. A job with a pace is always booked, and so is
+-- each job behind a booked one. sql/windows/book.sql has the arithmetic.
 
 create function fn.must_book(room fn.room, p_gate fn.gate) returns boolean language sql immutable as $$
   select room.is_booking or p_gate.starts_at is not null

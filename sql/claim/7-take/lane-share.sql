@@ -1,5 +1,5 @@
--- Bounds how many jobs fn.take picks from one *lane*, the jobs of one tenant and account in a queue. Otherwise, the
--- first account would get all of the worker's free slots, and all of a rate limit that the accounts share.
+-- Bounds how many jobs fn.take picks from one lane. Otherwise, the first account would get all of the worker's free
+-- slots, and all of a rate limit that the accounts share.
 --
 -- Suppose that a claim may take 12 jobs from three lanes, which share a limit of 120. The first lane then has two
 -- bounds:

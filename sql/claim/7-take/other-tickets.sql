@@ -1,9 +1,9 @@
 -- Keeps calls through Sluice's gateway in their order of arrival across replicas. Such a call waits for its rate limits
--- as a *ticket*: a row in ready_jobs, which only the worker with the caller's connection can take.
+-- as a ticket in ready_jobs, which only the worker with the caller's connection can take.
 --
 -- Suppose that a limit has room for one more call. The first ticket belongs to worker A, and the second to worker B.
--- When B claims, fn.take passes over A's ticket, but subtracts its cost from the unused quota (*room*) of each limit's
--- counter (*window*). So B takes nothing, and the call stays free for A. This subtraction is not stored.
+-- When B claims, fn.take passes over A's ticket, but subtracts its cost from the room of each window. So B takes
+-- nothing, and the call stays free for A. This subtraction is not stored.
 
 -- Whether this is the ticket of another worker. `a.tickets` lists this worker's tickets. The result is null if the
 -- claim is reading ordinary jobs.

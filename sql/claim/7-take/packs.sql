@@ -1,8 +1,7 @@
--- Combines jobs into a *pack*: one call to a bulk endpoint. Suppose that 250 jobs each create one contact, and an entry
--- of the upstream's `packs` describes an endpoint with `max_items` 100. A claim (fn.take) admits the first job, the
--- *leader*, like any other. This file adds the next 99 jobs of its lane. They must have the same method, path and
--- headers, and fit the counters of the rate limits (*windows*). So the 250 jobs need three calls. The leader is charged
--- for the whole call, and only it counts as in flight.
+-- Combines jobs into a pack for a bulk endpoint. Suppose that 250 jobs each create one contact, and an entry of the
+-- upstream's `packs` describes an endpoint with `max_items` 100. A claim (fn.take) admits the leader like any other.
+-- This file adds the next 99 jobs of its lane. They must have the same method, path and headers, and fit the windows.
+-- So the 250 jobs need three calls. The leader is charged for the whole call, and only it counts as in flight.
 --
 -- fn.form_pack is the entry, and fn.fill_pack searches for the other jobs. fn.join_poll, at the end, is only for APIs
 -- that finish a pack later. src/engine/decisions/packs builds the call, and reads its results.

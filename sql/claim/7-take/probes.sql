@@ -1,12 +1,12 @@
--- Chooses the job for a *probe*: the single call that tests an API after a 429 or during an outage.
+-- Chooses the job for a probe after a 429 or during an outage.
 --
 -- Suppose that the first 20 of an account's 1,000 jobs always get a 500, and Sluice has paused the API. If each probe
 -- were the first job, this healthy API would look down for good. So after a failed probe, fn.search_jobs begins at a
 -- job that was never called, preferably the last (sql/targets/testing-job.sql). Without such a job, it takes one whose
 -- last call is long ago. The first calls after an outage of timeouts are chosen in the same way.
 --
--- A *lane* is those jobs in their order, and a *position* is a job's (rank, seq) there. sql/targets/target-gate.sql
--- lists the jobs to avoid in a fn.choice. After a 401, sql/targets/stop.sql chooses the job instead. The tests are in
+-- A job's *position* is its (rank, seq) in its lane. sql/targets/target-gate.sql lists the jobs to avoid in a
+-- fn.choice. After a 401, sql/targets/stop.sql chooses the job instead. The tests are in
 -- test/integration/engine/decisions/targets/outages/outage.test.ts.
 
 -- The position before all jobs.

@@ -1,5 +1,5 @@
 -- Lets other jobs pass retries that keep failing, when a claim reads a lane. Each failed retry puts the lane's retries
--- in *debt*: they *yield* until other jobs have had four times as many calls and as much time
+-- in debt, so they yield until other jobs have had four times as many calls and as much time
 -- (sql/lanes/retry-debt.sql).
 --
 -- Suppose that the ready jobs are, by age: A, which has failed nine calls, B, which has failed one, and C, which was

@@ -1,17 +1,17 @@
--- Repeats a bulk call with exactly the same jobs. Suppose that jobs A, B and C were sent in one call (a *pack*) under
--- one idempotency key, and the response was lost. The API may have applied that call. Only the same request under the
--- same key is safe to repeat: in a new pack with job D, A could take effect twice. So the pack is *sealed*. Its jobs
--- wait for their retry as usual, but have its id in `jobs.sealed_pack`.
+-- Repeats a bulk call with exactly the same jobs. Suppose that jobs A, B and C were sent in one pack under one
+-- idempotency key, and the response was lost. The API may have applied that call. Only the same request under the same
+-- key is safe to repeat: in a new pack with job D, A could take effect twice. So the pack is sealed. Its jobs wait for
+-- their retry as usual, but have its id in `jobs.sealed_pack`.
 --
 -- When a claim (fn.search_jobs) reaches A, this file collects B and C, and the three are leased as the same call. But
 -- meanwhile, B may have been cancelled, have expired or have been reported as done, or an admin may have changed the
--- pack's definition. The call can then not be rebuilt, and this file *breaks* the seal. A and C go on as ordinary jobs
--- if that is safe, and are otherwise held for a person to decide. If credentials have changed the body, the worker
--- clears the pack's `entry_hash` to the same effect (src/engine/io/attempt/pack-fields.ts).
+-- pack's definition. The call can then not be rebuilt, and this file breaks the seal. A and C go on as ordinary jobs if
+-- that is safe, and are otherwise held for a person to decide. If credentials have changed the body, the worker clears
+-- the pack's `entry_hash` to the same effect (src/engine/io/attempt/pack-fields.ts).
 
 -- The entry. p_search has the next jobs that a claim could lease, and this keeps a sealed job apart from the others. Of
--- X, Y, A and Z, only X and Y stay. If A comes first, the result is one job (a *candidate*) that stands for A, B and C,
--- or none if the pack cannot go. p_entries has the upstream's bulk endpoints, and p_windows the rate limits' counters.
+-- X, Y, A and Z, only X and Y stay. If A comes first, the result is one candidate that stands for A, B and C, or none
+-- if the pack cannot go. p_entries has the upstream's bulk endpoints, and p_windows the rate limits' counters.
 create function fn.up_to_seal(p_search fn.search, p_entries jsonb, p_windows fn.locked_window[], p_now timestamptz)
 returns fn.search language plpgsql as $$
 declare
@@ -121,8 +121,8 @@ begin
 end $$;
 
 -- Frees these locked jobs from a pack that cannot be repeated. A job may be sent anew if a second effect does no harm,
--- or if a person has retried it since its last call. A job with a *lookup*, a GET that asks whether its call took
--- effect, sends that first (`asks_first`). Any other job might take effect twice, so it is held for a person.
+-- or if a person has retried it since its last call. A job with a lookup sends that first (`asks_first`). Any other job
+-- might take effect twice, so it is held for a person.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
 declare
   freed uuid[];

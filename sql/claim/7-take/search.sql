@@ -1,8 +1,7 @@
--- Finds and locks the jobs that a claim may take next from one *lane*: the jobs of one tenant and account in a queue.
--- If the lane may give 10 jobs, this reads the first 11 by `rank` (priority) and `seq` (age), with SKIP LOCKED. fn.take
--- then picks as many as the rate limits admit.
+-- Finds and locks the jobs that a claim may take next from one lane. If the lane may give 10 jobs, this reads the first
+-- 11 by `rank` (priority) and `seq` (age), with SKIP LOCKED. fn.take then picks as many as the rate limits admit.
 --
--- A *choice* (fn.choice in sql/basics/types.sql) can change that order. For example, the single call that tests an API
+-- A choice (fn.choice in sql/basics/types.sql) can change that order. For example, the single call that tests an API
 -- after a 429 should be for another job than the refused one. The choice then leaves that job out, or begins the search
 -- elsewhere in the lane. Retries that keep failing also let other jobs pass (retries.sql).
 
@@ -11,8 +10,8 @@ create function fn.search_jobs(
   p_lane sluice.lanes, p_choice fn.choice, p_room fn.room, p_allowance fn.allowance, p_now timestamptz
 ) returns fn.search language plpgsql as $$
 declare
-  -- A call that waits at the gateway has a placeholder job (*ticket*), which only its own worker may claim. So the
-  -- search reads this many more jobs in a lane of tickets, to get past other workers' tickets.
+  -- Only its own worker may claim a ticket. So the search reads this many more jobs in a lane of tickets, to get past
+  -- other workers' tickets.
   k_other_tickets constant int := 64;
   entries_before bigint := fn.entries_read();
   wanted int := p_room.jobs + 1 + coalesce(cardinality(p_choice.avoids || p_choice.defers), 0);
@@ -21,8 +20,7 @@ declare
     when 'anywhere' then fn.probe_position(p_lane.id, p_choice.avoids)  -- probes.sql has the preferences
     else fn.lane_front() end;
   reads_from_front boolean := begins_at = fn.lane_front() and p_choice.after_seq is null;
-  -- A *question* is a job whose next request asks about its earlier call, as after a lost response. Questions go first,
-  -- unless the next call must test whether a failing API works again: a question cannot show that.
+  -- Questions go first, unless the next call must test whether a failing API works again: a question cannot show that.
   questions_first boolean := reads_from_front and p_choice.payload = 'jobs';
   search fn.search;
 begin
@@ -42,8 +40,8 @@ begin
   -- has no other job.
   if p_choice.avoids is not null then search := fn.without_avoided(search, p_choice); end if;
   if p_choice.defers is not null then search := fn.without_deferred(search, p_choice, p_now); end if;
-  -- A bulk call whose response was lost must be repeated with exactly the same jobs, which are *sealed*. If the search
-  -- has met such a job, sealed-packs.sql gathers the others, or decides what happens if it cannot.
+  -- A sealed pack must be repeated with exactly the same jobs. If the search has met such a job, sealed-packs.sql
+  -- gathers the others, or decides what happens if it cannot.
   if search.has_seal and p_choice.payload <> 'probe_path' then
     search := fn.up_to_seal(search, p_allowance.pack_entries, p_room.windows, p_now);
   end if;

@@ -4,10 +4,10 @@
 -- their upstreams with credentials (fn.upstreams_of), and their queues (fn.queues_of).
 -- sql/basics/types.sql and ClaimedJob (src/engine/model/jobs/job.ts) explain the fields.
 
--- Leases the jobs of p_picks, which belong to one *group*: one queue at one upstream.
--- - p_starts: how many can start at once (null: all). With 10 picks and p_starts 8, the last two are *prefetched*: they
---   wait in the worker for a free slot, and their `claim_ahead` has the id of this claim.
--- - p_run_stamp: if set, those jobs are the *followers* of a FIFO run, and get this mark instead (fifo-run.sql).
+-- Leases the jobs of p_picks, which belong to one group.
+-- - p_starts: how many can start at once (null: all). With 10 picks and p_starts 8, the last two are prefetched, and
+--   their `claim_ahead` has the id of this claim.
+-- - p_run_stamp: if set, those jobs are the followers of a FIFO run, and get this mark instead (fifo-run.sql).
 -- - p_tracks: whether the calls count as in flight (`counted`), as `max_in_flight` needs.
 -- Only for a bulk call (`pack`): its first job stands for the call. The others have `rides` set, and are not counted.
 create function fn.lease(
@@ -110,10 +110,9 @@ begin
        (select true from sluice.deleted_accounts d where d.upstream = g.upstream order by d.partition_key limit 1)));
 end $$;
 
--- An *account* has the credentials and address for one partition key, such as one customer's shop. A job without an
--- account uses the upstream's own credentials. But if a person deletes the shop's account, its waiting jobs must not do
--- that. So this is true if the account was deleted after the job was created. It is also true if the account exists,
--- because it can still be deleted before fn.accounts_of reads it.
+-- A job without an account uses the upstream's own credentials. But if a person deletes an account, its waiting jobs
+-- must not do that. So this is true if the account was deleted after the job was created. It is also true if the
+-- account exists, because it can still be deleted before fn.accounts_of reads it.
 create function fn.needs_account(p_upstream text, p_partition text, p_created timestamptz) returns boolean
 language plpgsql stable as $$
 begin

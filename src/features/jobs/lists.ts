@@ -2,7 +2,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { readAllStored } from '../../engine/io/definitions/stored-definitions.ts';
-import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { inRunOfRows, jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import { allowedAttempts } from '../../engine/model/definitions/retry-time.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { JobDependencies } from './jobs.ts';
@@ -35,8 +35,7 @@ export interface SelectedJob {
 }
 
 export function selectJobs(database: Database, walk: JobWalk): Promise<JobPage<SelectedJob>> {
-  const columns = `job.id, ${stateOfRows} as state, job.sealed_pack as "sealedPack",
-    case when running.run_stamp is not null then 'follower' when running.note is not null then 'noted' end as "inRun"`;
+  const columns = `job.id, ${stateOfRows} as state, job.sealed_pack as "sealedPack", ${inRunOfRows} as "inRun"`;
   return walkJobs(database, walk, { columns, joins: jobRows('candidate.id') });
 }
 

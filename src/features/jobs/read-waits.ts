@@ -14,6 +14,7 @@ import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { JobDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import {
   hasUnknownOutcomeOfRows,
+  inRunOfRows,
   jobRows,
   reasonOfRows,
   retryPollsOfRows,
@@ -74,8 +75,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
             job.lane_id as "laneId", lane.group_id as "groupId", job.rank, job.seq, ${fn}.pack_facts(job.id) as pack,
             case when running.worker_id is not null
                  then json_build_object('workerId', running.worker_id, 'expiresAtUs', ${fn}.us_of(worker.lease_expires_at),
-                                        'inRun', case when running.run_stamp is not null then 'follower'
-                                                      when running.note is not null then 'noted' end) end as lease
+                                        'inRun', ${inRunOfRows}) end as lease
        from (select $1::uuid as id) asked ${jobRows('asked.id')}
        left join sluice.workers worker on worker.id = running.worker_id
        left join sluice.lanes lane on lane.id = job.lane_id

@@ -41,6 +41,10 @@ export const stateOfRows = `
        when parked.job_id is not null then parked.state
        when ready.job_id is not null then 'ready' end`;
 
+/** Where a running job stands in a run. `follower`: its call has not left. `noted`: it has succeeded. Otherwise null. */
+export const inRunOfRows = `
+  case when running.run_stamp is not null then 'follower' when running.note is not null then 'noted' end`;
+
 /**
  * The reason for the state. `following`: the API has accepted the call, as with a 202, and the job polls for the result
  * of that *operation*. The job has this reason also while a poll is due or running.

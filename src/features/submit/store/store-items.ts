@@ -1,5 +1,5 @@
 /**
- * Stores submitted items as jobs, in one transaction (an *intake*). The number of statements does not grow with the items.
+ * Stores submitted items as jobs, in one intake. The number of statements does not grow with the items.
  *
  * Do not reorder the stages of `storeItems`. Their order is the lock order of all intakes, which prevents deadlocks: queues and
  * upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the batch, jobs that are superseded,
@@ -31,9 +31,9 @@ import { type EncodedRows, encodeRows, insertBatchRows, type RowsPosition } from
 import { type BatchPart, placesOf, splitByBatch, summarize, toRows, toVerdicts } from './item-rows.ts';
 import { allAccepted, type DecidedKeys, describeKnownKeys } from './known-keys.ts';
 import { hasFailedJob, markUnretryable } from './mark-unretryable.ts';
-import { joinOrders, lockOrders } from './order-jobs.ts';
+import { joinOrders, type LockedOrders, lockOrders } from './order-jobs.ts';
 import { renewKnown } from './renew-batches.ts';
-import { lockReplaced, replaceJobs } from './replace-jobs.ts';
+import { lockReplaced, type Replacements, replaceJobs } from './replace-jobs.ts';
 import { takeKeys } from './take-keys.ts';
 
 export interface ItemsToStore extends RowsPosition {
@@ -47,11 +47,25 @@ export interface StoredItems {
   readonly createdAt: Date;
 }
 
+interface EarlierJobs extends Replacements {
+  readonly orders: LockedOrders | null;
+}
+
+interface RowsToSend {
+  readonly encoded: EncodedRows;
+  /** null: the item is not accepted. */
+  readonly laneIds: Array<number | null>;
+  readonly jobIds: readonly string[];
+  readonly earlier: EarlierJobs;
+  readonly decided: DecidedKeys;
+}
+
+const noJobs: ReadonlySet<string> = new Set();
+
 /**
  * Gives each item a verdict, and each accepted item a job. Several batches get the verdicts that they would get one after the
  * other. Call it last in `inIntake`, because it may commit.
  *
- * A plain batch needs only the four numbered steps. Each exception sends no statement unless a batch needs it.
  * @param growStream adds the summary to the row of a stream's batch. It must send that statement before its first
  * `await`, because the rows of the items are sent behind it
  */
@@ -65,14 +79,11 @@ export async function storeItems(
   const places = placesOf(batches);
   const indexes = places.map(({ index }) => index);
 
-  // 1. Check each item against its queue and its upstream.
+  // 1. Check each item against its queue, its upstream and the earlier jobs that it names.
   const checked = await checkAgainstDefinitions(intake, toStore, indexes);
   const jobIds = ascendingIds(indexes.length);
-
-  // Exceptions: items with `ordering_key` or `replaces`. An item that cannot replace its job gets an error.
-  const orders = lockOrders(client, tenant, checked.items, jobIds);
-  const replacing = await lockReplaced(client, tenant, checked.items, indexes);
-  const { items, replaces } = replacing;
+  const earlier = await lockEarlierJobs(client, tenant, checked.items, jobIds, indexes);
+  const { items } = earlier;
 
   const encode = (decided: DecidedKeys): EncodedRows => {
     const rows = toRows(items, places, jobIds, decided);
@@ -86,44 +97,22 @@ export async function storeItems(
     items.every(isAcceptable) ? endOfTurn().then(() => encode(allAccepted(items))) : null,
   ]);
   await client.confirm(); // If step 1 has used outdated definitions, the intake runs again (begin-intake.ts).
-
-  // Exception: details for the verdicts of duplicates and conflicts. New keys pass through unchanged.
   const decided = await describeKnownKeys(client, tenant, items, keys.verdicts);
 
   // 3. Insert the batches, and a job for each accepted item. Step 4 waits for the result.
   const encoded = (decided.verdicts.every(isAccepted) && ifAllAccepted) || encode(decided);
   const { rows, summaries } = encoded;
   const laneIds = keys.laneIds.map((id, at) => (isAccepted(rows[at]!) ? id : null));
-  if (growStream !== undefined) client.assume(growStream(summaries[0]!)); // Exception: the batch of a stream exists.
-  const opensLanes = !replaces && orders === null; // Otherwise `replaceJobs` or `joinOrders` opens them.
-  const sample = splitByBatch(batches, rows).flatMap(sampleAccepted);
-  const aloneJobs = new Set(orders && (await orders.alone).flatMap((isAlone, at) => (isAlone ? jobIds[at]! : [])));
-  const inserting = insertBatchRows(client, { ...encoded, tenant, laneIds, opensLanes, aloneJobs, sample });
+  if (growStream !== undefined) client.assume(growStream(summaries[0]!));
+  const { inserting, sent, held } = await sendRows(client, toStore, { encoded, laneIds, jobIds, earlier, decided });
 
-  // Exceptions: callbacks, `replaces`, `ordering_key`, and items that name an erased job.
-  const sent = insertCallbacks(client, batches);
-  const held = replaces ? await replaceJobs(client, replacing, rows, laneIds) : noJobs;
-  if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows, laneIds, aloneJobs));
-  sent.push(eraseLateTexts(client, toStore, rows));
-
-  // Exception: known keys. This is the last write. Otherwise, two streams that renew each other's batch could deadlock
-  // when each then updates its own.
-  sent.push(renewKnown(client, decided.verdicts));
-
-  // 4. Commit, and build the verdicts. If a warning below needs a query, `inIntake` commits afterwards.
+  // 4. Commit, and build the verdicts. If a warning needs a query, `inIntake` commits afterwards.
   if (!rows.some(hasFailedJob)) client.commitAhead();
   const [[inserted]] = await Promise.all([inserting, ...sent]);
   const { createdAt, scheduled, expiredKeys } = inserted!;
-  let verdicts = toVerdicts(rows, { scheduled: new Set(scheduled), held });
-
-  // Exceptions: warnings about an earlier job that has failed, or has outlived its key.
-  verdicts = await markUnretryable(client, verdicts);
-  verdicts = withExpiredKeys(verdicts, expiredKeys);
-
-  return { verdicts: splitByBatch(batches, verdicts), createdAt };
+  const verdicts = await markUnretryable(client, toVerdicts(rows, { scheduled: new Set(scheduled), held }));
+  return { verdicts: splitByBatch(batches, withExpiredKeys(verdicts, expiredKeys)), createdAt };
 }
-
-const noJobs: ReadonlySet<string> = new Set();
 
 /** Locks the definitions that the items name. Returns the items of all batches in one list, with their errors. */
 async function checkAgainstDefinitions(
@@ -134,8 +123,20 @@ async function checkAgainstDefinitions(
   const submitted = ([] as SubmittedItem[]).concat(...batches.map((part) => part.items));
   const requestKeys = batches.flatMap(({ requestKey }) => requestKey?.key ?? []);
   const groups = await begin({ tenant, groups: groupKeysOf(submitted), requestKeys });
-  const items = await withEarlierKeys(client, tenant, submitted); // Exception: keys that an earlier release has stored.
+  const items = await withEarlierKeys(client, tenant, submitted);
   return checkItems(client, tenant, items, indexes, groups);
+}
+
+/** Locks what the items name by `ordering_key` or `replaces`. An item that cannot replace its job gets an error. */
+async function lockEarlierJobs(
+  client: Intake['client'],
+  tenant: string,
+  items: readonly SubmittedItem[],
+  jobIds: readonly string[],
+  indexes: readonly number[],
+): Promise<EarlierJobs> {
+  const orders = lockOrders(client, tenant, items, jobIds);
+  return { orders, ...(await lockReplaced(client, tenant, items, indexes)) };
 }
 
 /** The lane in which the job of each item would wait. null: the item has an error. */
@@ -151,4 +152,24 @@ function isAcceptable({ job, issues }: SubmittedItem): boolean {
 
 function isAccepted({ verdict }: { readonly verdict: Verdict }): boolean {
   return verdict === 'accepted';
+}
+
+/** Sends the rows, and behind them the writes that depend on them. Returns these statements while they are under way. */
+async function sendRows(client: Intake['client'], toStore: ItemsToStore, toSend: RowsToSend) {
+  const { tenant, batches } = toStore;
+  const { encoded, laneIds, jobIds, earlier, decided } = toSend;
+  const { orders, replaces } = earlier;
+  const { rows } = encoded;
+  const opensLanes = !replaces && orders === null; // Otherwise `replaceJobs` or `joinOrders` opens them.
+  const sample = splitByBatch(batches, rows).flatMap(sampleAccepted);
+  const aloneJobs = new Set(orders && (await orders.alone).flatMap((isAlone, at) => (isAlone ? jobIds[at]! : [])));
+  const inserting = insertBatchRows(client, { ...encoded, tenant, laneIds, opensLanes, aloneJobs, sample });
+
+  const sent = insertCallbacks(client, batches);
+  const held = replaces ? await replaceJobs(client, earlier, rows, laneIds) : noJobs;
+  if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows, laneIds, aloneJobs));
+  sent.push(eraseLateTexts(client, toStore, rows));
+  // This is the last write. Otherwise, two streams that renew each other's batch could deadlock when each then updates its own.
+  sent.push(renewKnown(client, decided.verdicts));
+  return { inserting, sent, held };
 }

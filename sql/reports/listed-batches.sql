@@ -1,5 +1,5 @@
 -- Reads how far each unfinished batch on a page of `GET /v1/batches` has come, and why it waits
--- (src/features/batches/lists/read-progress.ts). Suppose that the page has 50 batches of 100,000 jobs. Counting them
+-- (src/features/batches/lists/lists.ts). Suppose that the page has 50 batches of 100,000 jobs. Counting them
 -- all would be slow, so this counts the jobs by state only for p_ms (at most 250 ms). Of each later batch, it looks at
 -- 20 jobs. If one of them is due or scheduled, that is enough to say why the batch waits, and its `counts` stay null.
 -- Otherwise, it counts that batch too.

@@ -3,7 +3,7 @@
 -- to fail since the upstream's last success, and that success is over two minutes old, the trouble is not partial.
 --
 -- An account without work counts as healthy, so a quiet night changes nothing. fn.take_snapshot stores the result for
--- src/features/overview/account-problems.ts.
+-- src/features/overview/levels.ts.
 --
 -- fn.partial_troubles is the entry. It lists each upstream's problems with fn.signs_of_trouble. The trouble is partial
 -- if another account still works (fn.has_working_account), and the failures did not begin at once (fn.fail_together).

@@ -6,8 +6,7 @@ import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { tenantParameter } from '../../http/tenant-header.ts';
 import { scopes } from '../../system/access.ts';
 import { type ApiKeyDependencies, createApiKey, deleteApiKey, getApiKey } from './api-keys.ts';
-import { listTenants } from './list-tenants.ts';
-import { listApiKeys } from './queries.ts';
+import { listApiKeys, listTenants } from './queries.ts';
 import { apiKeyRequestSchema, apiKeySchema, newApiKeySchema } from './schemas.ts';
 
 export { createIdentify } from './api-keys.ts';

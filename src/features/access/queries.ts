@@ -1,12 +1,13 @@
 /**
- * Stored API keys. Only their hashes are stored. Each request reads its key from the database, so after a key was deleted,
- * every replica refuses it. Indexes used: api_keys_pkey, revoked_keys_pkey.
+ * Stored API keys, and the names of tenants. Only the hashes of keys are stored. Each request reads its key from the database,
+ * so after a key was deleted, every replica refuses it. Indexes used: api_keys_pkey, revoked_keys_pkey.
  */
 
 import { and, desc, eq, lt, sql } from 'drizzle-orm';
 import type { Database, Queryable } from '../../db/database.ts';
 import { isoTime, orm } from '../../db/orm.ts';
 import { apiKeys } from '../../db/schema.ts';
+import { defaultTenant } from '../../system/access.ts';
 import type { ApiKey } from './schemas.ts';
 
 const { id, name, tenant, scopes, hash } = apiKeys;
@@ -60,4 +61,35 @@ export async function removeApiKey(database: Database, keyId: string): Promise<b
 export async function readRevokedHash(database: Database, keyId: string): Promise<Buffer | undefined> {
   const text = `select hash from sluice.revoked_keys where id = $1 and ${isRecent}`;
   return (await database.query<{ hash: Buffer }>(text, [keyId]))[0]?.hash;
+}
+
+/**
+ * Tenants have no table: a tenant exists while a key, an account or a batch names it. The query reads one entry of
+ * batches_newest for each tenant, so its cost does not depend on the number of batches.
+ */
+const tenantsAfter = `
+  with recursive with_batches (name) as (
+    (select tenant from sluice.batches where tenant > $1::text order by tenant limit 1)
+    union all
+    select following.tenant
+      from with_batches
+     cross join lateral (select tenant from sluice.batches where tenant > with_batches.name order by tenant limit 1) following
+  )
+  select name
+    from ((select name from with_batches limit $2::int)
+          union select tenant from sluice.api_keys
+          union select tenant from sluice.accounts
+          union select $3::text) tenants
+   where name > $1::text
+   order by name
+   limit $2::int`;
+
+/** By name. `next` is the name to pass as `after` for the next page, or null at the end. */
+export async function listTenants(
+  database: Database,
+  after: string | undefined,
+  limit: number,
+): Promise<{ items: { name: string }[]; next: string | null }> {
+  const tenants = await database.query<{ name: string }>(tenantsAfter, [after ?? '', limit + 1, defaultTenant]);
+  return { items: tenants.slice(0, limit), next: tenants.length > limit ? tenants[limit - 1]!.name : null };
 }

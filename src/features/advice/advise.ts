@@ -5,9 +5,8 @@ import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';
 import { combineOutlooks, type Finding, outlookOfStep } from './outlook.ts';
-import { type DescribedGroup, type Group, readFacts, readGroupsOf } from './read-facts.ts';
-import { adviseOnSafePart } from './safe-part.ts';
-import { say } from './say.ts';
+import { type DescribedGroup, findFreeInOrder, type Group, type Kind, readFacts, readGroupsOf } from './read-facts.ts';
+import { item, say, type Words, words } from './say.ts';
 import { describeStep } from './words.ts';
 
 export type { DescribedGroup, Group };
@@ -116,3 +115,39 @@ export function alone(jobId: string): Group {
 }
 
 export const pollAgain: Finding = { ...say('A job has just changed, so poll again.'), outlook: 'goes_on' };
+
+/**
+ * The step for the jobs of a group that need not wait for another job's search by hand.
+ *
+ * Invariant: its request selects only jobs that have a proof and stay in order. If no filter of a batch does that, it takes one job.
+ *
+ * null: the group has no such job. @param batchId null: they are dead letters
+ */
+async function adviseOnSafePart(database: Database, batchId: string | null, group: Group): Promise<Words | null> {
+  for (const kind of await findProvenKinds(database, group.kinds ?? [])) {
+    const ordered = kind.ordered ?? [];
+    const free = await findFreeInOrder(database, ordered);
+    const jobId = ordered.includes(kind.id) ? free[0] : kind.id;
+    if (jobId === undefined) continue;
+    const isAllWithoutDoubt = kind.hadNoEffect && kind.jobs === group.jobs - group.inDoubt;
+    const jobs = isAllWithoutDoubt && free.length === ordered.length ? kind.jobs : 1;
+    const job = (await readFacts(database, batchId, [jobId], [], await proveRepeats(database, [jobId]))).get(jobId)!;
+    const step = nextStep(job, jobs);
+    if (step === null || !('proof' in step)) continue;
+    return say(
+      words`Not every job with this cause needs a search. For ${jobs === 1 ? item(job.key) : `${jobs} of them`}:`,
+      describeStep(step, job, { batchId, jobs, inDoubt: 0 }),
+    );
+  }
+  return null;
+}
+
+/** The largest first. */
+async function findProvenKinds(database: Database, kinds: readonly Kind[]): Promise<Kind[]> {
+  if (kinds.length === 0) return [];
+  const proofs = await proveRepeats(
+    database,
+    kinds.map(({ id }) => id),
+  );
+  return kinds.filter(({ id }) => holdsAlone(proofs.get(id))).toSorted((a, b) => b.jobs - a.jobs);
+}

@@ -10,14 +10,16 @@ import {
   type DescribedGroup,
   findClosedJobs,
   findFailuresOfBatch,
+  idsOf,
   maxCauses,
   readGroupsOf,
   sampleFailures,
 } from './read-facts.ts';
-import { followReplacements } from './replacements.ts';
+import { areStuck, findOnlyFailing, type Replacement, readOpenReplacements } from './read-outlook.ts';
 import { asksIfWanted } from './requests.ts';
 import { item, pollOf, say, words } from './say.ts';
 import type { AdvisedRequest } from './schemas.ts';
+import { adviseOnSuspectsOf } from './suspects.ts';
 import { describeEnd, were } from './titles.ts';
 
 interface Batch {
@@ -48,6 +50,9 @@ const closings: Readonly<Record<ClosedJobs['kind'], string>> = {
   not_sent: 'ended by a receipt, and not sent',
   deleted: 'deleted without a receipt of a success',
 };
+
+/** This bounds the cost of a poll. */
+const maxReplacements = 1_000;
 
 /** null: each of them, or its last replacement, has succeeded. */
 export async function adviseOnBatch(database: Database, batch: Batch): Promise<Findings | null> {
@@ -111,6 +116,76 @@ async function adviseOnFailures(database: Database, batch: Batch): Promise<(Find
 }
 
 type Cause = Problem & { readonly advice: Advice };
+
+/**
+ * Follows the replaced jobs of a batch into other batches, because their outlook is that of their replacements.
+ * null: no replacement is open. `batchId`: of the replacement that needs a person.
+ * @param closedJobs they include the replaced jobs. null: this must search for them
+ */
+async function followReplacements(
+  database: Database,
+  tenant: string,
+  batchId: string,
+  closedJobs: readonly string[] | null,
+): Promise<{ readonly outlook: Outlook; readonly batchId?: string } | null> {
+  const all = await readOpenReplacements(database, batchId, closedJobs, maxReplacements);
+  if (all.length === 0) return null;
+  const inState = (...states: Replacement['state'][]) => all.filter(({ state }) => states.includes(state));
+  // As with the batch's own failures, only `/failures` has the steps for so many.
+  const failed = inState('failed');
+  const failures =
+    failed.length === maxReplacements
+      ? { open: failed[0] }
+      : await examineFailures(database, inState('failed', 'unsent'));
+  const open =
+    inState('held')[0] ??
+    failures.open ??
+    (await findOpenSuspect(database, tenant, inState('suspect'))) ??
+    (await findStuck(database, inState('waiting', 'running')));
+  const goesOn = failures.haveChanged || inState('waiting', 'running').length > 0;
+  return open === undefined
+    ? { outlook: goesOn ? 'goes_on' : 'final' }
+    : { outlook: 'open_step', batchId: open.batchId };
+}
+
+/** `haveChanged`: someone has acted on one of them since it was read, which must not look like the end. */
+async function examineFailures(
+  database: Database,
+  ended: readonly Replacement[],
+): Promise<{ open?: Replacement | undefined; haveChanged?: boolean }> {
+  if (ended.length === 0) return {};
+  const groups = await readGroupsOf(database, idsOf(ended));
+  if (groups.length > maxCauses) return { open: ended[0] };
+  const advice = await adviseOnGroups(database, null, groups);
+  const open = groups.find((_, at) => advice[at]?.outlook === 'open_step');
+  if (open !== undefined) return { open: ended.find(({ jobId }) => jobId === open.firstId) ?? ended[0] };
+  const final = groups.filter((_, at) => advice[at]?.outlook === 'final');
+  return { haveChanged: final.reduce((sum, { jobs }) => sum + jobs, 0) < ended.length };
+}
+
+/** The first one stands for all. */
+async function findOpenSuspect(
+  database: Database,
+  tenant: string,
+  suspects: readonly Replacement[],
+): Promise<Replacement | undefined> {
+  const [first] = suspects;
+  if (first === undefined) return undefined;
+  const { outlook } = await adviseOnSuspectsOf(database, tenant, first.batchId, suspects.length);
+  return outlook === 'final' ? undefined : first;
+}
+
+/** One of them, if each waits for a person, or is in a batch of which only failing jobs are left. */
+async function findStuck(database: Database, unfinished: readonly Replacement[]): Promise<Replacement | undefined> {
+  if (unfinished.length === 0) return undefined;
+  const failing = await findOnlyFailing(
+    database,
+    unfinished.map(({ batchId }) => batchId),
+  );
+  const others = unfinished.filter(({ batchId }) => !failing.has(batchId));
+  if (others.some(({ state }) => state === 'running')) return undefined;
+  return (await areStuck(database, idsOf(others))) ? (others[0] ?? unfinished[0]) : undefined;
+}
 
 /** The cancelled jobs get one entry, and so do the expired ones, so each of their groups counts them all. */
 function ofGroup(

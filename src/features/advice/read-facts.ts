@@ -2,6 +2,9 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
+import { longestWorkMs } from '../../engine/decisions/outcome/lookups/found-record.ts';
+import { findLookup } from '../../engine/decisions/outcome/lookups/lookup.ts';
+import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import {
   hasUnknownOutcomeOfRows,
   inDoubtOfRows,
@@ -11,10 +14,11 @@ import {
   stateOfRows,
 } from '../../engine/io/jobs/job-state.ts';
 import { findSearchable } from '../../engine/io/jobs/look-only.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
+import type { JobRequest } from '../../engine/model/jobs/job.ts';
 import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import type { JobFacts } from './job-facts.ts';
-import { readSearchTimes } from './search-times.ts';
 import type { Example } from './titles.ts';
 
 /** Failures with one cause (`fn.largest_failure_groups`). */
@@ -105,6 +109,19 @@ interface Row extends Omit<JobFacts, 'proof' | 'isSearchable' | 'succeedsIfJudge
   readonly hasNewDefinition: boolean | null;
   readonly isPackWhole: boolean;
 }
+
+type CalledJob = JobRequest & { readonly jobId: string; readonly upstream: string; readonly calledAt: Date };
+
+/** As long as a job waits at a 409 for its earlier call. */
+const defaultAbsentAfterSeconds = 600;
+
+const callsText = `
+  select job.id as "jobId", job.upstream, job.method, job.path, job.body_is_text as "bodyIsText",
+         case when api.definition ? 'lookups' then job.body end as body,
+         coalesce(${fn}.last_possible_effect_at(job.id), job.created_at) as "calledAt"
+    from unnest($1::uuid[]) asked (id)
+   cross join lateral (select * from sluice.jobs x where x.id = asked.id offset 0) job
+    left join sluice.upstreams api on api.name = job.upstream`;
 
 /**
  * By id, for jobs of one tenant. A deleted job has only `jobId` and `last`.
@@ -283,4 +300,22 @@ export function sampleSuspects(database: Database, batchId: string, max: number)
        from ${fn}.suspect_groups(null, $1::uuid, '-infinity', $2, $2) g`,
     [batchId, max],
   );
+}
+
+/**
+ * From when a search by hand proves that a record is absent. An API can still store it after its call has timed out.
+ * Returns ISO times, by the job's id.
+ */
+async function readSearchTimes(database: Database, jobIds: readonly string[]): Promise<Map<string, string>> {
+  if (jobIds.length === 0) return new Map();
+  const jobs = await database.query<CalledJob>(callsText, [jobIds]);
+  const upstreams = await readDefinitions(database, 'upstreams', [...new Set(jobs.map(({ upstream }) => upstream))]);
+  return new Map(jobs.map((job) => [job.jobId, searchAfter(job, upstreams.get(job.upstream))]));
+}
+
+/** @param upstream undefined: it is deleted */
+function searchAfter(job: CalledJob, upstream: Upstream | undefined): string {
+  const seconds = findLookup(job, upstream ?? {})?.entry.absent_after_s ?? defaultAbsentAfterSeconds;
+  const waitMs = Math.max(seconds * 1000, upstream === undefined ? 0 : longestWorkMs(upstream));
+  return new Date(job.calledAt.getTime() + waitMs).toISOString();
 }

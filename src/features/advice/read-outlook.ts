@@ -1,4 +1,4 @@
-/** Reads the facts for `outlook.ts`, `replacements.ts` and `waiting-jobs.ts`. Most SQL functions are in sql/reports/outlook.sql. */
+/** Reads the facts for `outlook.ts`, `job-problems.ts` and `waiting-jobs.ts`. Most SQL functions are in sql/reports/outlook.sql. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 

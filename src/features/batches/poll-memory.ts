@@ -2,10 +2,10 @@
  * Decides what a poll may reuse of the last polls of its batch. Each poll counts the jobs anew. But what they wait for, and
  * when they will end, costs PostgreSQL ten times as much, and rarely changes within a second.
  *
- * Only a batch that goes on by itself is remembered, so no conclusion rests on an old read. The *stamp*
+ * Only a batch that goes on by itself is remembered, so no conclusion rests on an old read. The stamp
  * (sql/reports/stamp.sql) shows a change of a definition, a pause, a stop, a cooldown or an outage, whichever replica made it.
  *
- * A process *is behind* while it cannot renew all reads every 5 s. Each late poll would then cost more, and delay the next ones
+ * If a process falls behind, and cannot renew all reads every 5 s, each late poll would cost more, and delay the next ones
  * further. So it forgets the oldest reads only as fast as its budget can renew them, and reuses the others for longer.
  */
 import { isDeepStrictEqual } from 'node:util';

@@ -2,7 +2,8 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import { headerNamesOf } from '../../engine/decisions/credentials/schema.ts';
+import type { AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
 import {
   below,
@@ -11,15 +12,29 @@ import {
   namesOfEmptyDatabase,
 } from '../../engine/decisions/definitions/check-config-file.ts';
 import { checkDefinition, definitionKinds } from '../../engine/decisions/definitions/check-definition.ts';
-import { describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
+import {
+  accountRefOfFiled,
+  adminPathOf,
+  describeDifference,
+  type FiledKind,
+  remedyOf,
+} from '../../engine/decisions/definitions/difference.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
 import { introducedIssues } from '../../engine/decisions/definitions/introduced-issues.ts';
 import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
+import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { watchFile } from '../../engine/io/accounts/watch-accounts.ts';
+import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
-import { filedNameOf, readFiled, releaseOthers, writeFiled } from '../../engine/io/definitions/filed-definitions.ts';
+import {
+  filedNameOf,
+  readFiled,
+  readReleased,
+  releaseOthers,
+  writeFiled,
+} from '../../engine/io/definitions/filed-definitions.ts';
 import type { Actor } from '../../engine/io/definitions/pauses.ts';
 import { readMissingPaces } from '../../engine/io/definitions/read-missing-paces.ts';
 import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
@@ -44,8 +59,6 @@ import {
   writeCredentials,
 } from '../definitions/change-definitions.ts';
 import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
-import { readLeftDefinitions } from './left-definitions.ts';
-import { findOverriddenHeader } from './overridden-header.ts';
 
 /** The changed and the unchanged definitions of a config file, as JSON pointers. */
 export type FileReport = Readonly<Record<Fate, string[]>>;
@@ -74,6 +87,12 @@ interface Application {
 }
 
 const actor: Actor = { by: 'config file', reason: null };
+
+interface LeftDefinition {
+  /** Where the file had it, as a JSON pointer. */
+  readonly definition: string;
+  readonly remedy: string;
+}
 
 /**
  * Logs a warning for each kept definition that differs from the file, or that the file no longer has. Throws ProblemError
@@ -255,6 +274,31 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
   return changes;
 }
 
+/** Finds the definitions that the config file no longer has, and that are still in force. A renamed limit leaves one behind. */
+async function readLeftDefinitions(client: TransactionClient): Promise<LeftDefinition[]> {
+  const left: LeftDefinition[] = [];
+  for (const kind of definitionKinds) {
+    for (const { name } of await readAllStored(client, kind, await readReleased(client, kind))) {
+      left.push({ definition: jsonPointer([kind, name]), remedy: describeRemedy(kind, name) });
+    }
+  }
+  const accountRefs = (await readReleased(client, 'accounts')).map(accountRefOfFiled);
+  for (const upstream of new Set(accountRefs.map((each) => each.upstream))) {
+    const keys = accountRefs.filter((each) => each.upstream === upstream).map((each) => each.partitionKey);
+    for (const { partitionKey } of await readAccounts(client, upstream, keys)) {
+      const remedy = describeRemedy('accounts', filedNameOf({ upstream, partitionKey }));
+      left.push({ definition: jsonPointer(['accounts', upstream, partitionKey]), remedy });
+    }
+  }
+  return left;
+}
+
+function describeRemedy(kind: FiledKind, name: string): string {
+  const path = adminPathOf(kind, name);
+  if (kind === 'queues' && name === defaultQueue) return `Write it into the file again, or PUT it to ${path}.`;
+  return `To remove it, send DELETE ${path}. To keep it, write it into the file again, or PUT it to that path.`;
+}
+
 async function readVersion(client: TransactionClient, accountRef: AccountRef): Promise<number | null> {
   const [state] = await readCredentialStates(client, [accountRef]);
   return state?.version ?? null;
@@ -292,4 +336,19 @@ async function apply(
 function isAboutName({ code, pointer = '' }: Issue): boolean {
   const isSize = /^(?:\/accounts\/[^/]+\/[^/]+)?\/limits\/[^/]+$/.test(pointer);
   return isSize || code === 'unknown_upstream' || code === 'unknown_queue';
+}
+
+/**
+ * The name of the entry's header that stored credentials override. Suppose that a file has replaced `credentials` by a header.
+ * Omitted credentials stay, and win over that header, so the old token stays in use.
+ */
+function findOverriddenHeader(
+  credentials: FileEntry['credentials'],
+  entry: unknown,
+  vault: Vault | undefined,
+): string | undefined {
+  if (credentials?.stored == null || credentials.given !== undefined || vault === undefined) return undefined;
+  const stored = openCredentials(vault, credentials.stored.sealed, credentials.accountRef);
+  const taken = stored && headerNamesOf(stored);
+  return Object.keys(membersOf(membersOf(entry).headers)).find((name) => taken?.includes(name.toLowerCase()));
 }

@@ -9,14 +9,16 @@ import { hasPlainReference, pathSecretsIn } from '../../engine/decisions/credent
 import { credentialsSchema, textsOf } from '../../engine/decisions/credentials/schema.ts';
 import type { FiledKind } from '../../engine/decisions/definitions/difference.ts';
 import { findHazards } from '../../engine/decisions/definitions/hazards.ts';
+import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
+import { matchesMethod } from '../../engine/decisions/outcome/rules.ts';
 import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
-import { rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
+import { rateLimitSchema, type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
+import { gatewayTimeouts } from '../../system/job-values.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
-import { repeatWarnings } from './repeat-warnings.ts';
 import { retryWarnings } from './retry-warnings.ts';
 
 export interface WarningOptions {
@@ -36,6 +38,9 @@ const checks: Readonly<Record<FiledKind, readonly Check[]>> = {
   queues: [],
   accounts: [accountWarnings],
 };
+
+/** A server or its gateway sends these also after the work is done. */
+const ambiguousStatuses = [500, 502, ...gatewayTimeouts];
 
 /** Pointers count from the definition. @param definition as it was given, without defaults */
 export function findWarnings(kind: FiledKind, definition: unknown, options: WarningOptions = {}): Issue[] {
@@ -119,4 +124,33 @@ function missingPaceAt(pointer: string): Check {
     const message = `"pace": "even" spreads no call to ${names}, because no limit of a minute or less covers all its queues and replicas. If the API refuses bursts, give the upstream a second limit with "per": 60 and the calls that the API accepts in a minute`;
     return [{ pointer, code: 'unspread_calls', message }]; // cspell:ignore unspread
   };
+}
+
+/** Finds the settings of an upstream under which a call can take effect twice. */
+function repeatWarnings(definition: unknown): Issue[] {
+  const upstream = soundFields(upstreamSchema, definition);
+  return upstream.idempotency_header === null ? keylessWarnings(upstream) : [];
+}
+
+function keylessWarnings({ on_unknown, retry_statuses, rules = [] }: Partial<Upstream>): Issue[] {
+  const code = 'unsafe_repeat';
+  if (on_unknown === 'resend') {
+    const message =
+      '"on_unknown": "resend" repeats a POST whose response is lost, so it can take effect twice. If that does harm, set on_unknown to null, list the paths that create nothing in "resend_paths", and add "lookups" to search for a record first';
+    return [{ pointer: '/on_unknown', code, message }];
+  }
+  const warn = (pointer: string, subject: string, statuses: readonly number[]): Issue[] => {
+    const message = `a POST can take effect twice, because ${subject} repeats it after a ${statuses.join(' or ')}, which can come after the API has done the work. Remove that status, unless the API documents that it has applied nothing`;
+    return statuses.length > 0 ? [{ pointer, code, message }] : [];
+  };
+  const listed = ambiguousStatuses.filter((status) => retry_statuses?.includes(status));
+  const ofRules = rules.flatMap((rule, at) => {
+    const { then, status, header, body, contains } = rule;
+    if (!matchesMethod(rule, 'POST') && !matchesMethod(rule, 'PATCH')) return [];
+    // A rule with another condition quotes what the API says about the call.
+    if (!['retry', 'unavailable', 'throttle'].includes(then) || (header ?? body ?? contains) !== undefined) return [];
+    const matched = ambiguousStatuses.filter((each) => matchesStatus(status, each));
+    return warn(`/rules/${at}`, `rule ${at}`, matched);
+  });
+  return [...warn('/retry_statuses', '"retry_statuses"', listed), ...ofRules];
 }

@@ -3,22 +3,30 @@
  * A call that is refused here has no ticket and uses no quota. The number of open calls and the bytes of their bodies are bounded,
  * and one tenant gets at most half of what is free.
  */
+
+import type { EventEmitter } from 'node:events';
+import type { ServerResponse } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { upstreamOfAccount } from '../../engine/decisions/credentials/upstream-of-account.ts';
 import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
-import type { LiveRequest, OpenExchange, ResponseCut } from '../../engine/io/live/exchange.ts';
-import type { LiveCall, LiveCalls } from '../../engine/io/live/ticket.ts';
-import type { Clock } from '../../system/clock.ts';
+import {
+  type LiveFailure,
+  type LiveRequest,
+  type LiveResponse,
+  type OpenExchange,
+  ResponseCut,
+} from '../../engine/io/live/exchange.ts';
+import type { LiveCall, LiveCalls, Refusal } from '../../engine/io/live/ticket.ts';
+import { resetIfUnframed } from '../../http/send-stream.ts';
+import { type Clock, endOfTurn } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { MemoryBudget, MemoryShare } from '../../system/memory-budget.ts';
 import { readOptions } from './call-options.ts';
 import { createRuleReader, priceCall, type RuleDependencies } from './call-rules.ts';
 import { headersForCaller, headersForUpstream } from './headers.ts';
 import { rewriteBodyLinks, rewriteHeaderLinks } from './links.ts';
-import { failureProblem, refusalProblem } from './problems.ts';
 import { readBody } from './read-body.ts';
 import { removeKey } from './remove-key.ts';
-import { sendResponse } from './send-response.ts';
 import { gatewayUrl, pathOfCall } from './urls.ts';
 
 export interface LiveSide {
@@ -40,6 +48,16 @@ export interface GatewayDependencies extends RuleDependencies {
 }
 
 type Handler = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
+
+/** How long a caller may read nothing, as `send_timeout` of nginx. It holds a call in flight meanwhile. */
+const maxStallMs = 60_000;
+
+interface Caller {
+  readonly clock: Clock;
+  /** Aborts when the caller has left. */
+  readonly signal: AbortSignal;
+  onCut(cut: ResponseCut): void;
+}
 
 export function createLiveCallHandler(deps: GatewayDependencies): Handler {
   const { live, clock, journal } = deps;
@@ -134,4 +152,94 @@ function tooManyCalls(): ProblemError {
   const detail =
     'too many live calls are open in this process; try again later, use another replica, or raise SLUICE_LIVE_CALLS';
   return new ProblemError('overloaded', detail, { retryAfterSeconds: 1 });
+}
+
+/**
+ * Writes the response of an upstream to the caller, as fast as the caller reads it. If the response breaks off, the caller gets
+ * what has come and then a broken connection, so it cannot take a part for the whole.
+ * Resolves when the response has left this process, or the caller has left or is cut off. Never rejects.
+ */
+async function sendResponse(
+  response: ServerResponse,
+  { status, headers, body }: LiveResponse,
+  caller: Caller,
+): Promise<void> {
+  const { socket } = response.req;
+  const cutOff = () => {
+    if (!caller.signal.aborted) caller.onCut(new ResponseCut(`the caller read nothing for ${maxStallMs} ms`, null));
+    socket.destroy();
+  };
+  try {
+    // Bytes beyond the length would be read as the next response.
+    response.strictContentLength = true;
+    sendHead(response, status, headers);
+    for await (const piece of body) {
+      if (caller.signal.aborted) return;
+      if (!response.write(piece) && !(await happens(response, 'drain', caller))) return cutOff();
+    }
+    if (!(await happens(response.end(), 'finish', caller))) cutOff();
+  } catch (error) {
+    if (error instanceof ResponseCut && !caller.signal.aborted) caller.onCut(error);
+    // Node gathers the pieces of one turn before it passes them to the socket.
+    await endOfTurn();
+    if (!resetIfUnframed(response)) await happens(socket.end(), 'finish', caller);
+    socket.destroy();
+  }
+}
+
+/** Keeps the bytes beyond ASCII. Node recodes them in `flushHeaders`, and in a Content-Disposition that follows the length. */
+function sendHead(response: ServerResponse, status: number, headers: LiveResponse['headers']): void {
+  const { 'content-length': length, ...others } = headers;
+  for (const [name, value] of Object.entries({ ...others, 'content-length': length })) {
+    if (value !== undefined) response.setHeader(name, value);
+  }
+  response.writeHead(status).write(Buffer.alloc(0));
+}
+
+/** False: the caller has left or stalls. */
+async function happens(emitter: EventEmitter, event: string, { clock, signal }: Caller): Promise<boolean> {
+  if (signal.aborted) return false;
+  const over = new AbortController();
+  const stop = () => over.abort(event);
+  emitter.once(event, stop);
+  await clock.sleep(maxStallMs, AbortSignal.any([over.signal, signal]));
+  emitter.off(event, stop);
+  return over.signal.aborted && !signal.aborted;
+}
+
+/** What the caller gets if its live call does not start. */
+function refusalProblem(refusal: Refusal): ProblemError {
+  switch (refusal.kind) {
+    case 'late':
+      return new ProblemError('wait_exceeded', refusal.cause, retryAfter(refusal.retryAfterMs));
+    case 'too_costly':
+      return new ProblemError('cost_exceeds_limit', refusal.cause);
+    case 'no_gateway':
+      return new ProblemError('forbidden', refusal.cause);
+    case 'unavailable': {
+      const { reason, cause, retryAfterMs } = refusal;
+      if (reason === 'shutting_down') return new ProblemError(reason, cause, retryAfter(0));
+      return new ProblemError('upstream_unavailable', cause, { state: reason, ...retryAfter(retryAfterMs) });
+    }
+  }
+}
+
+/** What the caller gets if its live call has no response. */
+function failureProblem({ kind, error }: LiveFailure): ProblemError {
+  switch (kind) {
+    case 'unknown_account':
+      return new ProblemError(kind, 'the tenant has no account with this partition key at the upstream');
+    case 'tenant_not_allowed':
+    case 'invalid_request':
+      return new ProblemError(kind, error);
+    case 'not_sent':
+      return new ProblemError(kind, `the request did not leave Sluice: ${error}`);
+    case 'lost':
+    case 'timeout':
+      return new ProblemError(`response_${kind}`, `the request has left, and may have had its effect: ${error}`);
+  }
+}
+
+function retryAfter(ms: number | null): { retryAfterSeconds?: number } {
+  return ms === null ? {} : { retryAfterSeconds: Math.max(1, Math.ceil(ms / 1000)) };
 }

@@ -1,12 +1,12 @@
 /** The gauges of `/metrics`: for the whole service from its snapshot, and for this process. */
 
+import { isFaultOfService } from '../../engine/model/jobs/connection-failure.ts';
 import type { GaugeName, Level } from '../../system/metrics.ts';
 import { catalogue } from '../advice/catalogue.ts';
 import { overviewKindOf, type Problem } from '../advice/problem.ts';
-import { problemKinds } from '../advice/schemas.ts';
+import { type OverviewKind, problemKinds } from '../advice/schemas.ts';
 import { failingJobs } from '../advice/service-problems.ts';
 import { countJobs, type Snapshot } from '../advice/snapshot.ts';
-import { isOfSomeAccounts } from './account-problems.ts';
 import { oldestAge } from './glance.ts';
 
 export interface ProcessLevels {
@@ -17,6 +17,16 @@ export interface ProcessLevels {
 
 /** As many upstreams as the other gauges show. A broken network gives each upstream a problem. */
 const maxNamed = 1_000;
+
+/** The kinds that `fn.signs_of_trouble` knows. */
+const kindsOfAccounts: readonly OverviewKind[] = [
+  'stopped',
+  'cannot_connect',
+  'no_token',
+  'live_refused',
+  'order_blocked',
+  'cooling',
+];
 
 export function levelsOf(
   snapshot: Snapshot | undefined,
@@ -35,6 +45,17 @@ export function levelsOf(
     sluice_snapshot_timestamp_seconds: [{ value: (snapshot?.takenAt.getTime() ?? 0) / 1000 }],
     ...(snapshot === undefined ? {} : levelsOfService(snapshot)),
   };
+}
+
+/** Whether the problem concerns only some accounts of an upstream that works. Its alert opens a ticket instead of a page. */
+function isOfSomeAccounts(found: Problem, { partial_troubles, obstacles }: Snapshot): boolean {
+  const [kind, { upstream }] = [overviewKindOf(found), found];
+  const shared = partial_troubles.find((each) => each.upstream === upstream)?.shared;
+  if (shared === undefined || !kindsOfAccounts.includes(kind) || shared.includes(kind)) return false;
+  if (kind !== 'cannot_connect') return true;
+  // The overview shows this problem in place of the upstream's outage.
+  if (shared.includes('cooling')) return false;
+  return !obstacles.some((each) => each.is === 'unsent' && each.name === upstream && isFaultOfService(each.error));
 }
 
 function countByKind(problems: readonly Problem[]): Level[] {

@@ -3,6 +3,9 @@
  * for each snapshot and tenant. That may be stale, so the `fix` itself selects the jobs that are safe to retry.
  * If the read is too expensive or fails, an unread failure could come first in an order. The problem then leads to the groups.
  */
+
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
 import { holdsBeforeCall } from '../../system/job-values.ts';
 import { catalogue } from '../advice/catalogue.ts';
 import type { Problem } from '../advice/problem.ts';
@@ -11,7 +14,6 @@ import type { Snapshot } from '../advice/snapshot.ts';
 import { titleOfJobs } from '../advice/titles.ts';
 import { type Groups, groupFailures } from '../failures/failures.ts';
 import { maxGroups } from '../failures/max-groups.ts';
-import { countFailed } from './count-failed.ts';
 import type { ProblemDependencies } from './read-problems.ts';
 
 type Failure = Snapshot['failures'][number];
@@ -111,6 +113,12 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
   );
   if (failure === undefined || !canRetryAll) return advised;
   return withRetry(advised, failure, causes.every(({ inDoubt }) => inDoubt === 0) ? { in_doubt: false } : {});
+}
+
+/** The failed jobs of all tenants that are not dismissed. The snapshot's count includes dismissed jobs. */
+async function countFailed(database: Database): Promise<number> {
+  const text = `select count(*)::int as jobs from ${fn}.failures() where state = 'failed'`;
+  return (await database.query<{ jobs: number }>(text))[0]!.jobs;
 }
 
 function withAdvice(found: Problem, step: Words): Problem {

@@ -7,9 +7,18 @@ import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/re
 import { longestPermitMs } from '../../engine/io/windows/read-rate-windows.ts';
 import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import { usPerSecond } from '../../engine/model/windows/algorithm.ts';
+import { boundaryUs } from '../../engine/model/windows/calendar-window.ts';
 import { windowBound } from '../../engine/model/windows/rate-window.ts';
-import { edgesUntil, fillPeriods, fixedSpans, type Period, spansOf } from './periods.ts';
-import { affordableFrom, readActivity, readChangedUs, readStarts, type StartsQuestion } from './read-starts.ts';
+import { findFixedWindows } from './find-fixed-windows.ts';
+import {
+  affordableFrom,
+  readActivity,
+  readChangedUs,
+  readStarts,
+  type Span,
+  type StartGroup,
+  type StartsQuestion,
+} from './read-starts.ts';
 import { requireLimit } from './require-limit.ts';
 
 export interface LimitHistory {
@@ -38,6 +47,11 @@ const lookBackUs = 3_600 * usPerSecond;
 /** The periods that are shown after that call. */
 const idlePeriods = 2;
 
+interface Period extends Span, Omit<StartGroup, 'atUs' | 'coolsUntilUs'> {
+  /** The upstream asked for a wait that reaches into this period. */
+  readonly cooling: boolean;
+}
+
 /** Throws ProblemError `not_found`. */
 export async function readLimitHistory(
   database: Database,
@@ -64,6 +78,56 @@ export async function readLimitHistory(
   if (last === null) return recent;
   const idleUs = Math.min(idlePeriods, count - 1) * stored.per * usPerSecond;
   return read(Math.min(nowUs, last.lastUs + idleUs), last.busiestKey);
+}
+
+/** The edges of `count` periods on the clock or in the calendar. The last period contains `atUs`. */
+function edgesUntil(rule: RateLimit, atUs: number, count: number): number[] {
+  const perUs = rule.per * usPerSecond;
+  return Array.from({ length: count + 1 }, (_, nth) => {
+    const ahead = nth - count + 1;
+    return rule.calendar === undefined ? (Math.floor(atUs / perUs) + ahead) * perUs : boundaryUs(rule, atUs, ahead);
+  });
+}
+
+function spansOf(edgesUs: readonly number[]): Span[] {
+  return edgesUs.slice(1).map((toUs, at) => ({ fromUs: edgesUs[at]!, toUs }));
+}
+
+/** The fixed windows of these calls, and periods for the time without one. */
+function fixedSpans(rule: RateLimit, groups: readonly StartGroup[], { fromUs, toUs }: Span): Span[] {
+  const perUs = rule.per * usPerSecond;
+  const spans: Span[] = [];
+  let endUs = fromUs;
+  for (const openedUs of findFixedWindows(groups, perUs, rule.limit ?? Number.POSITIVE_INFINITY)) {
+    for (; endUs + perUs <= openedUs; endUs += perUs) spans.push({ fromUs: endUs, toUs: endUs + perUs });
+    endUs = openedUs + perUs;
+    spans.push({ fromUs: openedUs, toUs: endUs });
+  }
+  for (; endUs < toUs; endUs += perUs) spans.push({ fromUs: endUs, toUs: endUs + perUs });
+  return spans;
+}
+
+/**
+ * Sorts the calls into their periods, so that each period can be compared with the limit. It takes the spans and the calls on one
+ * side of a change, both in the order of time.
+ */
+function fillPeriods(spans: readonly Span[], groups: readonly StartGroup[], beforeChange: boolean): Period[] {
+  let next = 0;
+  let coolsUntilUs = 0;
+  return spans.map((span, at) => {
+    const sums = { starts: 0, underestimated: 0, throttles: 0 };
+    const endUs = spans[at + 1]?.fromUs ?? Number.POSITIVE_INFINITY;
+    // A call shows that an earlier wait is over, for example because a person has ended it.
+    if (next < groups.length && groups[next]!.atUs < endUs) coolsUntilUs = 0;
+    for (; next < groups.length && groups[next]!.atUs < endUs; next += 1) {
+      const group = groups[next]!;
+      sums.starts += group.starts;
+      sums.underestimated += group.underestimated;
+      sums.throttles += group.throttles;
+      coolsUntilUs = Math.max(coolsUntilUs, group.coolsUntilUs ?? 0);
+    }
+    return { ...span, ...sums, beforeChange, cooling: coolsUntilUs > span.fromUs };
+  });
 }
 
 async function readPeriods(database: Database, question: StartsQuestion, edgesUs: number[]): Promise<LimitHistory> {

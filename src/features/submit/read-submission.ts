@@ -5,7 +5,12 @@
  * ordinary data.
  */
 
-import type { RequestFingerprint } from '../../engine/decisions/items/idempotency.ts';
+import { createHash, type Hash } from 'node:crypto';
+import {
+  holdsLargeNumber,
+  type RequestFingerprint,
+  requestFingerprint,
+} from '../../engine/decisions/items/idempotency.ts';
 import {
   defaultQueue,
   maxItems,
@@ -15,19 +20,20 @@ import {
 import { encodingProblem, invalidJsonProblem } from '../../http/invalid-json.ts';
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';
+import { canonicalWithMember } from '../../system/json/canonical-json.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { ListSplitter, type SplitList } from '../../system/json/split-list.ts';
 import { usualEnvelope } from '../../system/request/absent-members.ts';
-import { BatchFingerprint } from './batch-fingerprint.ts';
+import { batchWithoutLabels, hasLabel, unlabelled } from '../../system/request/item-label.ts';
 import { crowdedEnvelope } from './crowded-members.ts';
 import { writtenMetadata } from './item-metadata.ts';
 import { readCallback } from './read-callback.ts';
 import { type ItemContext, prototypeIssue, readItem } from './read-item.ts';
 import { envelopeSchema } from './schemas.ts';
-import { withCanonical } from './written-body.ts';
+import { type WrittenBody, withCanonical } from './written-body.ts';
 
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
 const maxDefaultsBytes = 32 * 1_048_576;
@@ -161,6 +167,64 @@ function writtenDefaultBody(envelopeText: string): WrittenJson | undefined {
 
 /** If a batch has more errors, each further item reports only its first one. */
 const maxIssues = 5_000;
+
+/**
+ * The fingerprint of a whole JSON batch, for the request's own `Idempotency-Key`. It equals `requestFingerprint` of the parsed text.
+ * But the items are parsed one at a time, so this hashes the canonical form of each as it comes, and keeps none.
+ */
+class BatchFingerprint {
+  readonly #text: string;
+  /** The canonical form that follows the items. */
+  readonly #end: string = '';
+  readonly #withoutLabels = createHash('sha256');
+  /** null: no item had a label so far. */
+  #withLabels: Hash | null = null;
+  #separator = '';
+  #losesDigits: boolean;
+  /** Such a batch, or one that loses digits, is hashed in another form, for which `compute` parses it again. */
+  #hasLargeNumber: boolean;
+
+  /** @param envelope the value of `text`, without its items */
+  constructor(text: string, envelope: object, defaultBody: WrittenBody | undefined) {
+    this.#text = text;
+    this.#losesDigits = losesDigits(defaultBody);
+    this.#hasLargeNumber = holdsLargeNumber(envelope);
+    if (this.#hasLargeNumber) return;
+    // JSON escapes each NUL, so this one is the only one.
+    const [start, end] = canonicalWithMember(envelope, 'items', '[\0]').split('\0');
+    this.#withoutLabels.update(start!);
+    this.#end = end!;
+  }
+
+  add(item: unknown, body: WrittenBody | undefined, metadata: WrittenJson | undefined): void {
+    this.#losesDigits ||= losesDigits(body) || losesDigits(metadata);
+    this.#hasLargeNumber ||= holdsLargeNumber(item);
+    if (this.#losesDigits || this.#hasLargeNumber) return;
+    if (hasLabel(item)) this.#withLabels ??= this.#withoutLabels.copy();
+    this.#withLabels?.update(this.#separator + canonicalWithMember(item, 'body', body?.canonical));
+    this.#withoutLabels.update(this.#separator + canonicalWithMember(unlabelled(item), 'body', body?.canonical));
+    this.#separator = ',';
+  }
+
+  compute(): RequestFingerprint {
+    if (this.#losesDigits || this.#hasLargeNumber) return this.#computeFromText();
+    const digest = (hash: Hash): string => hash.copy().update(this.#end).digest('hex');
+    const fingerprint = digest(this.#withoutLabels);
+    return this.#withLabels === null ? { fingerprint } : { fingerprint, labelledFingerprint: digest(this.#withLabels) };
+  }
+
+  #computeFromText(): RequestFingerprint {
+    const sent = { text: this.#text, value: JSON.parse(this.#text) as { items: unknown[] } };
+    const asSent = requestFingerprint(sent.text, sent.value, this.#losesDigits);
+    const { text, value } = batchWithoutLabels(sent, sent.value.items);
+    if (value === sent.value) return asSent;
+    return { ...requestFingerprint(text, value, this.#losesDigits), labelledFingerprint: asSent.fingerprint };
+  }
+}
+
+function losesDigits(written: WrittenJson | undefined): boolean {
+  return written !== undefined && written.rounding !== 'none';
+}
 
 function withoutMaxIssues(items: readonly SubmittedItem[]): SubmittedItem[] {
   let reported = 0;

@@ -1,20 +1,26 @@
 /**
- * POST /v1/batches: submit a batch. This file declares the route and picks the handler for a JSON batch, a dry run or
- * a stream. The body stays unparsed, because parsing changes numbers and each item gets its own verdict. So the schemas
+ * POST /v1/batches: submit a batch. This file declares the route, handles a JSON batch and a dry run, and passes
+ * a stream on. The body stays unparsed, because parsing changes numbers and each item gets its own verdict. So the schemas
  * of the body serve only the OpenAPI document here.
  */
 
-import type { FastifyInstance, FastifySerializerCompiler } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifySerializerCompiler } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { forTenant } from '../../db/database.ts';
 import { ndjson } from '../../http/accept.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { answerSerializer } from '../../http/response-serializer.ts';
-import { handleBatch, handleDryRun, type JsonHandlerDependencies } from './json-handlers.ts';
+import { dryRunBatch } from './dry-run.ts';
+import { refuseStreamParameters } from './ndjson/stream-parameters.ts';
 import { handleStream, type StreamHandlerDependencies } from './ndjson/verdict-stream.ts';
 import { batchAnswerSchema, dryRunAnswerSchema, streamAnswerSchema } from './response-schemas.ts';
 import { batchSchema, streamLineSchema } from './schemas.ts';
-import { headersSchema, querySchema } from './submit-request.ts';
+import { showVerdicts } from './show-verdicts.ts';
+import type { GroupCommits } from './store/group-commits.ts';
+import type { BatchToInsert } from './store/insert-batch.ts';
+import type { SubmissionReader } from './submission-reader.ts';
+import { type SubmitDependencies, submitBatch } from './submit-batch.ts';
+import { headersSchema, querySchema, readRequestKey, readTraceparent, type SubmitRequest } from './submit-request.ts';
 
 const maxJsonBytes = 16 * 1_048_576;
 
@@ -27,6 +33,11 @@ const description = [
     'A JSON batch needs no parameter. See docs/reference/streams.md for streams, ' +
     'docs/reference/batches.md#submit-a-batch for dry runs, and docs/reference/batches.md#idempotency-keys for equal requests.',
 ].join('\n\n');
+
+interface JsonHandlerDependencies extends SubmitDependencies {
+  readonly reader: SubmissionReader;
+  readonly commits: GroupCommits;
+}
 
 export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies & StreamHandlerDependencies): void {
   app.withTypeProvider<ZodTypeProvider>().post(
@@ -78,3 +89,32 @@ export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies 
 /** A 202 can have 10,000 verdicts, so it is not checked against its schema. */
 const serializerCompiler: FastifySerializerCompiler<unknown> = (part) =>
   part.httpStatus === '202' ? (response) => JSON.stringify(response) : answerSerializer(part);
+
+function handleBatch(deps: JsonHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
+  return withBatch(deps.reader, request, async (sent) => {
+    const { batch, replayed } = await submitBatch(deps, sent);
+    reply.code(202).header('location', `/v1/batches/${batch.batchId}`);
+    return { batch_id: batch.batchId, ...showVerdicts(batch, replayed) };
+  });
+}
+
+function handleDryRun(deps: JsonHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
+  return withBatch(deps.reader, request, async (sent) => reply.send(await dryRunBatch(deps, sent)));
+}
+
+/** Reads the batch of a request. `use` runs within the tenant's turn, which limits the batches in memory. */
+async function withBatch<T>(
+  reader: SubmissionReader,
+  request: SubmitRequest,
+  use: (sent: BatchToInsert) => Promise<T>,
+): Promise<T> {
+  refuseStreamParameters(request.query);
+  const { tenant, key: apiKeyId } = request.principal;
+  const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
+  const hasKey = request.headers['idempotency-key'] !== undefined;
+  return reader.read({ tenant, bytes, hasKey }, ({ submission, fingerprint }) => {
+    const key = readRequestKey(request);
+    const requestKey = key === null ? null : { key, ...fingerprint() };
+    return use({ ...submission, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request) });
+  });
+}

@@ -1,6 +1,6 @@
 /**
  * How much work of other lanes passes a gate together with the work of one lane. As in a claim, tenants take turns, then
- * the flows of a tenant by the weights of their queues, then the lanes of a flow. A flow is one tenant, queue and upstream.
+ * the flows of a tenant by the weights of their queues, then the lanes of a flow.
  */
 
 /** A number of calls, and what they cost together. */

@@ -3,27 +3,31 @@
  * a 202, and errors appear in its last line. response-wait.ts decides when that response begins.
  */
 
+import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { FastifyReply } from 'fastify';
 import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
 import { ndjson } from '../../../http/accept.ts';
 import { invalidParameter } from '../../../http/invalid-parameter.ts';
+import { memoryIsFull } from '../../../http/memory-is-full.ts';
 import { problemLine } from '../../../http/problem-line.ts';
 import { markLineEnd, watchForStall } from '../../../http/slow-clients.ts';
-import { endOfTurn } from '../../../system/clock.ts';
+import { endOfTurn, LongWork } from '../../../system/clock.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { type MemoryBudget, MemoryShare } from '../../../system/memory-budget.ts';
 import { showProgress } from '../../batches/show-batch.ts';
 import { showWarnings } from '../key-warnings.ts';
-import { openBatch, type StreamDependencies } from '../open-batch.ts';
+import type { StreamLine } from '../line-chunks.ts';
+import { type IncomingStream, openBatch, type StreamDependencies } from '../open-batch.ts';
 import { showVerdict } from '../show-verdicts.ts';
 import { type StreamEvent, StreamIntake } from '../stream-batch.ts';
 import type { SubmissionReader } from '../submission-reader.ts';
 import { readRequestKey, readTraceparent, type SubmitRequest } from '../submit-request.ts';
 import type { OpenStreams } from './open-streams.ts';
-import { readLines } from './read-lines.ts';
+import { type LineContext, readLine } from './read-line.ts';
 import { waitsForRequest } from './response-wait.ts';
+import { LineSplitter, maxLineBytes, type RawLine } from './split-lines.ts';
 import { readParameters } from './stream-parameters.ts';
 
 export interface StreamHandlerDependencies extends StreamDependencies {
@@ -36,6 +40,16 @@ export interface StreamHandlerDependencies extends StreamDependencies {
 }
 
 const stalled = new Error('the request stopped in the middle of a line');
+
+/** A longer line is read in a thread, because it could block the event loop for over 50 ms. A usual one takes 2 ms. */
+const maxAtOnce = 64 * 1024;
+/** A stream can wait longer than a single request. */
+const longestMemoryWaitMs = 60_000;
+/**
+ * An unfinished line that is longer needs memory from the budget. It takes enough for the longest line at once, because
+ * lines that took it piece by piece could all wait for each other.
+ */
+const maxUncounted = 1_048_576;
 
 /** Responds with 202 and streams the verdicts. Throws a ProblemError if the stream cannot be opened. */
 export async function handleStream(deps: StreamHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
@@ -101,6 +115,71 @@ function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, re
   const memory = new MemoryShare(deps.memory, tenant);
   const apiKeyId = request.principal.key;
   return { ...parameters, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request), stop, memory };
+}
+
+/**
+ * Reads the lines of a request body, no faster than the memory budget allows.
+ * After `stop`, it reads and discards the rest, so that the client can finish its write.
+ */
+async function* readLines(
+  reader: SubmissionReader,
+  request: IncomingMessage,
+  body: Readable,
+  { tenant, context, stop, memory }: IncomingStream & { readonly context: LineContext },
+): AsyncGenerator<readonly StreamLine[]> {
+  let splitter = new LineSplitter();
+  const work = new LongWork();
+  let index = 0;
+  /** The memory that is taken for the unfinished line. */
+  let reserved = 0;
+  const read = (raw: RawLine) =>
+    raw.kind === 'line' && raw.bytes.length > maxAtOnce
+      ? reader.readLine(tenant, raw.bytes, index++, context)
+      : readLine(raw, index++, context);
+  const take = async (bytes: number) => {
+    if (!(await memory.take(bytes, longestMemoryWaitMs))) throw memoryIsFull();
+  };
+  /** Takes the memory for a finished line without waiting, if that is possible. */
+  const tryTake = (bytes: number): boolean => {
+    if (reserved === 0) return memory.tryTake(bytes);
+    memory.give(reserved - bytes);
+    reserved = 0;
+    return true;
+  };
+  for await (const piece of body) {
+    await work.rest();
+    if (stop.signal.aborted) {
+      // Drops the unfinished line, whose memory is not counted any more.
+      splitter = new LineSplitter();
+      continue;
+    }
+    let lines: StreamLine[] = [];
+    for (const raw of splitter.push(piece as Buffer)) {
+      const line = await read(raw);
+      if (!tryTake(line.bytes)) {
+        // The lines so far are stored meanwhile, which gives memory back.
+        yield lines;
+        lines = [];
+        await take(line.bytes);
+      }
+      lines.push(line);
+      await work.rest();
+    }
+    markLineEnd(request, splitter.isBetweenLines);
+    yield lines;
+    if (reserved === 0 && splitter.keptBytes > maxUncounted) {
+      await take(maxLineBytes);
+      reserved = maxLineBytes;
+    } else if (reserved > 0 && splitter.keptBytes <= maxUncounted) {
+      // The line is too long, or was blank.
+      tryTake(0);
+    }
+  }
+  for (const raw of splitter.end()) {
+    const line = await read(raw);
+    if (!tryTake(line.bytes)) await take(line.bytes);
+    yield [line];
+  }
 }
 
 /** @param stored the items below this index were stored by an earlier stream */

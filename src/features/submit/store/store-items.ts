@@ -14,18 +14,19 @@
  * - `job_seq` numbers the accepted items in their order.
  */
 
+import type { PipelinedClient, TransactionClient } from '../../../db/transaction.ts';
 import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
+import { eraseLateItems } from '../../../engine/io/jobs/after-erasure.ts';
 import type { Verdict } from '../../../engine/model/jobs/job.ts';
 import { endOfTurn } from '../../../system/clock.ts';
 import { ascendingIds } from './ascending-ids.ts';
-import type { PartSummary } from './batch-rows.ts';
+import type { BatchRow, PartSummary } from './batch-rows.ts';
 import type { Intake } from './begin-intake.ts';
 import { insertCallbacks } from './callback-rows.ts';
 import { type CheckedItems, checkItems, groupKeysOf } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
-import { eraseLateTexts } from './erased-jobs.ts';
 import { sampleAccepted, withExpiredKeys } from './expired-keys.ts';
 import { type EncodedRows, encodeRows, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
 import { type BatchPart, placesOf, splitByBatch, summarize, toRows, toVerdicts } from './item-rows.ts';
@@ -129,7 +130,7 @@ async function checkAgainstDefinitions(
 
 /** Locks what the items name by `ordering_key` or `replaces`. An item that cannot replace its job gets an error. */
 async function lockEarlierJobs(
-  client: Intake['client'],
+  client: PipelinedClient,
   tenant: string,
   items: readonly SubmittedItem[],
   jobIds: readonly string[],
@@ -155,7 +156,7 @@ function isAccepted({ verdict }: { readonly verdict: Verdict }): boolean {
 }
 
 /** Sends the rows, and behind them the writes that depend on them. Returns these statements while they are under way. */
-async function sendRows(client: Intake['client'], toStore: ItemsToStore, toSend: RowsToSend) {
+async function sendRows(client: PipelinedClient, toStore: ItemsToStore, toSend: RowsToSend) {
   const { tenant, batches } = toStore;
   const { encoded, laneIds, jobIds, earlier, decided } = toSend;
   const { orders, replaces } = earlier;
@@ -172,4 +173,21 @@ async function sendRows(client: Intake['client'], toStore: ItemsToStore, toSend:
   // This is the last write. Otherwise, two streams that renew each other's batch could deadlock when each then updates its own.
   sent.push(renewKnown(client, decided.verdicts));
   return { inserting, sent, held };
+}
+
+/**
+ * A duplicate or a conflict can name a job that was erased. Such an item must not bring the erased data back, so this erases
+ * its label, and the file of its batch. Call it after the rows are sent.
+ * Its statement is sent before it returns. A batch of new items needs none.
+ */
+async function eraseLateTexts(
+  client: TransactionClient,
+  { tenant, lines }: RowsPosition,
+  rows: readonly BatchRow[],
+): Promise<void> {
+  // Only a stream can have a file before it has all its items.
+  const mayHaveFile = lines !== null;
+  const erasable = rows.filter(({ behind, label }) => behind?.kind === 'stored' && (label !== null || mayHaveFile));
+  const jobIds = erasable.map(({ jobId }) => jobId!);
+  if (jobIds.length > 0) await eraseLateItems(client, tenant, jobIds);
 }

@@ -4,19 +4,18 @@
  * Variables that other programs read too cause a warning where Sluice can do without them.
  * Messages never repeat values that may be secret.
  */
-
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { followFile, secretReader, withFiles } from './config/secret-files.ts';
-import { strangers } from './config/unknown-variables.ts';
-import { clientSchema, describe, type Environment, isHost, type Role, schema } from './config/variables.ts';
+import { clientSchema, describe, type Environment, fromFiles, isHost, type Role, schema } from './config/variables.ts';
 import { asksForOtherSchema, completeDatabaseUrl, type DatabaseUrl } from './db/database-url.ts';
 import { skipsExpectedCheck } from './db/tls.ts';
 import { keysVariable } from './engine/decisions/credentials/vault.ts';
 import { type Proxies, readProxies } from './engine/io/outbound/proxies.ts';
 import { callbackSecretName } from './engine/model/jobs/callback.ts';
 import type { FaultPlan } from './system/fault-points.ts';
+import { nearName } from './system/near-name.ts';
 import { readTracing } from './system/tracing-variables.ts';
 
 export interface Config {
@@ -74,6 +73,10 @@ export interface Config {
   /** Warnings to log at the start. */
   readonly warnings: readonly string[];
 }
+
+const prefix = 'SLUICE_';
+/** Kubernetes sets these variables in every container if a Service is named `sluice`. */
+const ofKubernetes = /^SLUICE_(SERVICE|PORT)(_|$)/;
 
 /** The environment is invalid. Each issue is one line of the message. */
 export class ConfigError extends Error {
@@ -252,4 +255,25 @@ function openHostIssue(env: Environment): string | undefined {
 
 export function isLoopback(host: string): boolean {
   return /^localhost$/i.test(host) || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
+}
+
+/** Finds unknown `SLUICE_` variables, so that a typo is noticed. Misspelt names are errors; others cause a warning. */
+function strangers(env: Environment): { misspelt: string[]; unknown: string[] } {
+  const known = [
+    ...Object.keys({ ...schema.shape, ...clientSchema.shape }),
+    ...fromFiles.map((name) => `${name}_FILE`),
+  ].filter((name) => name.startsWith(prefix));
+  const ends = known.map((name) => name.slice(prefix.length));
+  const named = (env.SLUICE_SECRETS ?? '').split(',').map((name) => name.trim());
+  const secrets = new Set(named.flatMap((name) => [name, `${name}_FILE`]));
+  const misspelt: string[] = [];
+  const unknown: string[] = [];
+  for (const name of Object.keys(env)) {
+    if (!name.startsWith(prefix) || known.includes(name) || secrets.has(name) || ofKubernetes.test(name)) continue;
+    // Compared without the prefix, which would make everything alike.
+    const near = nearName(name.slice(prefix.length), ends);
+    if (near === undefined) unknown.push(`${name}: there is no such variable, so it does nothing`);
+    else misspelt.push(`${name}: there is no such variable (did you mean ${prefix}${near}?)`);
+  }
+  return { misspelt, unknown };
 }

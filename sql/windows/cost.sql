@@ -127,7 +127,7 @@ exception when data_exception then
 end $$;
 
 -- Splits a body at its base64 files: data URLs, `data` members, and other long base64 strings.
--- src/engine/decisions/items/inline-files.ts explains the pattern. A member such as "text" is read by the model, so a
+-- src/engine/decisions/items/estimate-cost.ts explains the pattern. A member such as "text" is read by the model, so a
 -- long string there is no file. A look-behind for such names would take seconds. So the inner regexp_replace turns
 -- their closing quote into `?`, and the pattern then misses them.
 create function fn.split_at_files(p_body text) returns text[] language sql immutable as $$

@@ -1,5 +1,4 @@
 /** The first step of the start: reaches and migrates the database, opens the pool, and applies the definitions. */
-
 import { type Config, secretsOfWorker } from '../config.ts';
 import { checkPrivileges, UnfitDatabaseError } from '../db/check-server.ts';
 import { type Database, DatabaseUnavailableError, openDatabase } from '../db/database.ts';
@@ -10,7 +9,6 @@ import { ignoreInGit } from '../db/embedded/ignore-in-git.ts';
 import { migrate, readNamesBeforeLockout } from '../db/migrate.ts';
 import { Notices } from '../db/notices.ts';
 import { findRoute } from '../db/route.ts';
-import { hasStandby } from '../db/standbys.ts';
 import { type WaitOptions, waitUntilReachable } from '../db/wait-until-reachable.ts';
 import { Vault } from '../engine/decisions/credentials/vault.ts';
 import { withKeyFile } from '../engine/io/credentials/keys.ts';
@@ -175,4 +173,10 @@ async function closePool(database: Database, logger: Logger, clock: Clock): Prom
   const closed = database.close().finally(() => done.abort());
   await Promise.race([closed, clock.sleep(poolCloseMs, done.signal)]);
   if (!done.signal.aborted) logger.warn('PostgreSQL connections did not close in time; abandoning them');
+}
+
+/** A standby matters for rate limits after a failover (sql/actions/failover.sql). */
+async function hasStandby(database: Database): Promise<boolean> {
+  const [row] = await database.query<{ found: boolean }>('select exists (select 1 from pg_stat_replication) as found');
+  return row!.found;
 }

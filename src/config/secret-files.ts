@@ -1,8 +1,8 @@
 /** Reads the value of a variable `NAME` from the file that `NAME_FILE` names. */
 
+import { readFileSync, statSync } from 'node:fs';
 import { completeDatabaseUrl, type DatabaseUrl, followDatabaseUrl } from '../db/database-url.ts';
 import { callbackSecretName } from '../engine/model/jobs/callback.ts';
-import { SecretFile } from '../system/secret-file.ts';
 import { type Environment, fromFiles } from './variables.ts';
 
 /** Returns the environment with each of `fromFiles` read from its `NAME_FILE`, if that is set. */
@@ -53,4 +53,37 @@ function openSecretFile(
   const file = new SecretFile(path);
   if (file.read() === undefined) unreadable.push(`${name}_FILE: must be the path of a file that has a value`);
   return file;
+}
+
+/**
+ * A secret in a file, as container platforms provide it. The file is read again when it changes, so a credential can be renewed
+ * without a restart. While it cannot be read or is empty, which happens when it is just being replaced, the last value stays.
+ */
+class SecretFile {
+  readonly #path: string;
+  #version = '';
+  #value: string | undefined;
+  /** When the file that was read last was written or moved to its place, in milliseconds since 1970; 0: none was read. */
+  writtenMs = 0;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Without the line break at the end. undefined: it has never had a value. */
+  read(): string | undefined {
+    try {
+      const { mtimeMs, ctimeMs, ino, size } = statSync(this.#path);
+      const version = `${mtimeMs} ${ino} ${size}`;
+      if (version === this.#version) return this.#value;
+      const value = readFileSync(this.#path, 'utf8').replace(/\r?\n$/, '');
+      if (value === '') return this.#value;
+      this.#value = value;
+      this.#version = version;
+      this.writtenMs = ctimeMs;
+    } catch {
+      // The last value stays.
+    }
+    return this.#value;
+  }
 }

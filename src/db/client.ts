@@ -2,6 +2,7 @@
  * One connection to PostgreSQL. It finds its server like libpq: it supports several hosts, and uses TLS if the server
  * offers it. Each session starts with the settings that Sluice relies on (settings.ts).
  */
+
 import { existsSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { userInfo } from 'node:os';
@@ -10,7 +11,6 @@ import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
 import { noAnswer, systemResolver } from '../system/names/resolver.ts';
 import { socketLookup } from '../system/names/socket-lookup.ts';
-import { ChannelBinding } from './channel-binding.ts';
 import {
   currentUrl,
   type DatabaseHost,
@@ -272,4 +272,38 @@ class Connection extends DriverConnection {
       this.emit('sslconnect');
     });
   }
+}
+
+/**
+ * `channel_binding=require`, as in libpq: the server must prove that it knows the password and that it is the other end of this
+ * TLS connection (SCRAM-SHA-256-PLUS). The driver uses this method if it is offered, but would accept any other. So this class
+ * refuses the others, before the driver reveals the password to them.
+ */
+class ChannelBinding {
+  #proved = false;
+
+  /** Sees each message of one connection's server. An error: the driver must not get this message. */
+  refusal(name: string, message: unknown): Error | undefined {
+    switch (name) {
+      case 'authenticationSASL':
+        return (message as { mechanisms: string[] }).mechanisms.includes('SCRAM-SHA-256-PLUS')
+          ? undefined
+          : refused('does not offer it, for example because the connection has no TLS or a proxy ends it');
+      case 'authenticationSASLFinal':
+        // The driver checks the proof, and fails the connection if it is wrong.
+        this.#proved = true;
+        return undefined;
+      case 'authenticationCleartextPassword':
+      case 'authenticationMD5Password':
+        return refused('asks for the password without SCRAM');
+      case 'readyForQuery':
+        return this.#proved ? undefined : refused('accepts the connection without SCRAM');
+      default:
+        return undefined;
+    }
+  }
+}
+
+function refused(what: string): Error {
+  return new Error(`channel binding is required, but the server ${what}`);
 }

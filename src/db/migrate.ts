@@ -20,7 +20,6 @@ import type { DatabaseUrl } from './database-url.ts';
 import { lacksPrivilege } from './error-meaning.ts';
 import { createFunctions, fn, markFunctionsUsed } from './functions.ts';
 import { grantsFor, selectServiceRoles } from './grants.ts';
-import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { definitionsLock, lockTables, shortTryMs } from './lock-tables.ts';
 import { dropOldFunctions, dropSpareFunctions, findDependents, refusalFor } from './old-functions.ts';
 import { withOwnClient } from './own-client.ts';
@@ -49,6 +48,20 @@ const undefinedTable = '42P01';
 interface Queue {
   readonly name: string;
   readonly definition: object;
+}
+
+// cspell:ignore virtualtransaction usename relname relnamespace relkind datname locktype objsubid
+
+interface LockHolder {
+  /** Changes with each transaction of a session. */
+  readonly transaction: string;
+  /** null: a prepared transaction. */
+  readonly pid: number | null;
+  /** Such as `pg_dump`. */
+  readonly application: string | null;
+  readonly role: string | null;
+  /** The first of its tables by name; null: it holds only an advisory lock. */
+  readonly table: string | null;
 }
 
 /** The role may not read, or may not change, what this version needs. */
@@ -192,6 +205,26 @@ async function changeAlone(client: pg.Client, queue: Queue, logger: Logger, sign
     // The replicas work at least as long as they have waited.
     await wait(Math.max(shortestPauseMs, blockedMs), others);
   }
+}
+
+/**
+ * The other sessions that hold a lock on Sluice's tables, or one of these advisory locks. Every role may read this, and
+ * it takes no lock on the tables.
+ */
+async function lockHolders(client: pg.ClientBase, advisoryLocks: readonly number[]): Promise<LockHolder[]> {
+  const { rows } = await client.query<LockHolder>(
+    `select l.virtualtransaction as transaction, l.pid, a.application_name as application, a.usename::text as role,
+            min('sluice.' || c.relname) as "table"
+       from pg_locks l
+       left join pg_class c on c.oid = l.relation and c.relnamespace = to_regnamespace('sluice') and c.relkind = 'r'
+       left join pg_stat_activity a on a.pid = l.pid
+      where l.granted and l.pid is distinct from pg_backend_pid() and l.mode <> 'SIReadLock'
+        and l.database = (select oid from pg_database where datname = current_database())
+        and (c.oid is not null or l.locktype = 'advisory' and l.objsubid = 1 and l.objid = any ($1::oid[]))
+      group by 1, 2, 3, 4 order by 2`,
+    [advisoryLocks],
+  );
+  return rows;
 }
 
 /** Only migrations lock the tables. Autovacuum has no role, and gives way to a request for a lock. */

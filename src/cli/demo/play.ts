@@ -24,7 +24,6 @@ import type { Replica } from './replica.ts';
 import { packsTable, proofTable, spreadTable, verdictTable } from './report.ts';
 import type { Scenario } from './scenario.ts';
 import * as scenes from './scenario.ts';
-import { callsByWorker } from './spread.ts';
 import type { Stage } from './stage.ts';
 import type { QuotaTerms } from './starts.ts';
 
@@ -54,6 +53,13 @@ interface Api {
 
 /** For each request to a replica, which responds with 503 while the machine is too busy. */
 const attempts = 15;
+
+interface JobWithAttempts {
+  readonly attempts: ReadonlyArray<{ readonly worker_id: string }>;
+}
+
+/** The number of jobs that `callsByWorker` reads in parallel. */
+const readsAtOnce = 8;
 
 /** Returns whether the proof holds. Rejects when aborted, or if a process does not start or respond. */
 export async function play(scenario: Scenario, options: PlayOptions): Promise<boolean> {
@@ -175,4 +181,25 @@ function say(text: string): void {
 
 function secondsSince(startMs: number): string {
   return `${((systemClock.monotonicMs() - startMs) / 1000).toFixed(1)} s`;
+}
+
+/** Counts the stored attempts by worker id, including throttled and failed calls. Asks the replicas in turn. */
+async function callsByWorker(
+  apis: readonly SluiceClient[],
+  jobIds: readonly string[],
+  signal: AbortSignal,
+): Promise<Map<string, number>> {
+  const calls = new Map<string, number>();
+  const left = jobIds.entries();
+  const read = async () => {
+    for (const [i, id] of left) {
+      const api = apis[i % apis.length] as SluiceClient;
+      // `fetch` would leave a listener on the signal for each job, and Node warns about 1,500 of them.
+      signal.throwIfAborted();
+      const job = await api.call<JobWithAttempts>('GET', `/v1/jobs/${id}`);
+      for (const { worker_id } of job.attempts) calls.set(worker_id, (calls.get(worker_id) ?? 0) + 1);
+    }
+  };
+  await Promise.all(Array.from({ length: readsAtOnce }, read));
+  return calls;
 }

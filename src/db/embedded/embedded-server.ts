@@ -5,7 +5,7 @@
  * a kill -9 of ours, and the next start finds it by `postmaster.pid`. It listens on loopback only, with a random password.
  */
 
-import { readFile, rm, stat, truncate } from 'node:fs/promises';
+import { readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -15,8 +15,7 @@ import { scramBound } from '../client.ts';
 import { meaningOf } from '../error-meaning.ts';
 import { EmbeddedError, refuseIfFolderFailed } from './embedded-error.ts';
 import { userName } from './embedded-folder.ts';
-import { disownReusedPid, hasEmptyPidFile, pidFile, readPidFile, readPostmaster } from './embedded-pid-file.ts';
-import { type Installation, launchServer, logFile, signalServer } from './embedded-process.ts';
+import { type Installation, isAlive, isServer, launchServer, logFile, signalServer } from './embedded-process.ts';
 
 const databaseName = 'postgres';
 /** The server writes warnings and errors only; past this size its log starts anew with the next start. */
@@ -43,6 +42,11 @@ export interface RunningServer {
   readonly connectionString: string;
   /** It was running already. */
   readonly found: boolean;
+}
+
+interface Postmaster {
+  readonly pid: number;
+  readonly port: number;
 }
 
 /**
@@ -205,4 +209,49 @@ function freePort(): Promise<number> {
 
 function addressOf(port: number, password: string): string {
   return `postgresql://${userName}:${password}@127.0.0.1:${port}/${databaseName}`;
+}
+
+/**
+ * The server that runs on this folder, according to `postmaster.pid`. undefined: none, or the file is stale. A killed
+ * server leaves the file behind, and another process may reuse its pid.
+ */
+async function readPostmaster(installation: Installation): Promise<Postmaster | undefined> {
+  const named = await readPidFile(installation.folder);
+  return named !== undefined && isAlive(named.pid) && (await isServer(installation, named.pid)) ? named : undefined;
+}
+
+/** What the file says, although it may be stale. undefined: it is missing or incomplete. */
+async function readPidFile(folder: string): Promise<Postmaster | undefined> {
+  const text = await readFile(pidFile(folder), 'utf8').catch(() => '');
+  const lines = text.split('\n');
+  const pid = Number(lines[0]);
+  const port = Number(lines[3]);
+  if (!Number.isInteger(pid) || pid <= 0 || !Number.isInteger(port) || port <= 0) return undefined;
+  return { pid, port };
+}
+
+/** The file is empty while a server starts, or after a power cut, which can also leave it full of zero bytes. */
+async function hasEmptyPidFile(folder: string): Promise<boolean> {
+  const bytes = await readFile(pidFile(folder)).catch(() => undefined);
+  return bytes?.every((byte) => byte === 0) ?? false;
+}
+
+/**
+ * PostgreSQL refuses to start while a process with the pid in its file is alive. In a container, another process can have the
+ * same small number. PostgreSQL accepts the pid of its parent, so this writes our own pid into the file. The other lines stay:
+ * PostgreSQL needs them to find sessions of the dead server that still write to the data.
+ */
+async function disownReusedPid(installation: Installation): Promise<void> {
+  // There, PostgreSQL itself tells its processes from others.
+  if (process.platform === 'win32') return;
+  const file = pidFile(installation.folder);
+  const text = await readFile(file, 'utf8').catch(() => '');
+  const [first = '', ...rest] = text.split('\n');
+  const pid = Number(first);
+  if (!Number.isInteger(pid) || pid <= 0 || !isAlive(pid) || (await isServer(installation, pid))) return;
+  await writeFile(file, [process.pid, ...rest].join('\n'));
+}
+
+function pidFile(folder: string): string {
+  return join(folder, 'data', 'postmaster.pid');
 }

@@ -1,7 +1,6 @@
 /**
  * Builds the OpenAPI 3.1 document from the declarations of the routes. Adds only what all routes share: keys, tenants and general errors.
  */
-
 import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
@@ -11,10 +10,7 @@ import { absentIfNull, mapFields } from '../../system/request/absent-members.ts'
 import { version } from '../../system/version.ts';
 import { problemMediaType, problemSchema } from '../problem-details.ts';
 import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
-import { suitGenerators } from './for-generators.ts';
-import { openResponse } from './open-response.ts';
 import { problemResponses } from './problem-responses.ts';
-import { withTypeLists } from './type-lists.ts';
 
 /** The first screen of /docs, which must also have room for the five operations. */
 const description = [
@@ -49,6 +45,53 @@ const tags = [
   { name: 'fleet', description: 'Workers and service-wide statistics' },
   { name: 'API keys', description: 'Who may call, for which tenant' },
   { name: 'health', description: 'For load balancers and supervisors' },
+];
+
+interface UnionSchema {
+  readonly type?: string | readonly string[];
+  readonly description?: string;
+  readonly anyOf?: readonly UnionSchema[];
+}
+
+/** A reference has no type of its own. Beside the other keywords, swagger-typescript-api drops the null of a list. */
+const needOneOf = ['$ref', 'properties', 'enum', 'const'];
+
+interface EnumSchema {
+  readonly description?: string;
+  readonly enum: readonly unknown[];
+}
+
+/** Programs branch on these values, so an `enum` within one list stays closed. A new value would break generated clients. */
+const finalValues: Readonly<Record<string, readonly string[]>> = {
+  jobState: ['scheduled', 'ready', 'running', 'succeeded', 'failed', 'held', 'cancelled', 'expired', 'unknown_key'],
+  batchStatus: ['incomplete', 'processing', 'completed', 'cancelled'],
+  conclusion: ['success', 'action_required', 'failure'],
+  itemVerdict: ['accepted', 'duplicate', 'conflict', 'rejected'],
+  health: ['alive', 'ready'],
+};
+
+interface ObjectSchema {
+  readonly properties: Record<string, Record<string, unknown>>;
+  readonly oneOf: readonly ObjectSchema[];
+}
+type Schemas = Record<string, ObjectSchema>;
+
+/**
+ * openapi-python-client sends each default, but Sluice tells an omitted field from a given one (`withKeptFields`).
+ * It also drops a model in which a union has an object as its default, as `outage` has. The descriptions name these defaults.
+ */
+const unstatedDefaults: ReadonlyArray<readonly [schema: string, member: string]> = [
+  ['Upstream', 'outage'],
+  ['UpstreamDefinitionInput', 'outage'],
+  ['UpstreamDefinitionInput', 'key_ttl_s'],
+  ['UpstreamDefinitionInput', 'rewrite_urls'],
+  ['UpstreamDefinitionInput', 'tenants'],
+  ['UpstreamDefinitionInput', 'accounts'],
+  ['UpstreamDefinitionInput', 'account_secrets'],
+  ['UpstreamDefinitionInput', 'paused'],
+  ['QueueDefinitionInput', 'paused'],
+  ['RateLimitDefinitionInput', 'per'],
+  ['AccountDefinitionInput', 'tenant'],
 ];
 
 /** Must be called before the routes are registered. @param extra the operations that no schema of a route describes */
@@ -195,6 +238,27 @@ function withOpenResponses(document: Converted): Converted {
   return document;
 }
 
+/**
+ * Responses and callbacks gain members and values over time, so a client that validates them must accept unknown ones.
+ * An `enum` therefore becomes any string. Its values move into the description, and into `x-known-values`, from which
+ * scripts/client-types makes the unions of Sluice's own client.
+ */
+function openResponse(response: object): object {
+  return JSON.parse(JSON.stringify(response), (name, value) => {
+    if (name === 'additionalProperties' && value === false) return undefined;
+    return Array.isArray(value?.enum) ? openValues(value) : value;
+  });
+}
+
+function openValues(schema: EnumSchema): object {
+  const { enum: values, description, ...rest } = schema;
+  const strings = values.filter((value) => typeof value === 'string');
+  const isFinal = Object.values(finalValues).some((list) => strings.every((value) => list.includes(value)));
+  if (isFinal) return schema;
+  const known = `Known values: ${strings.map((value) => `\`${value}\``).join(', ')}`;
+  return { ...rest, description: description ? `${description}\n\n${known}` : known, 'x-known-values': values };
+}
+
 /** A body that may be null may be left out. @fastify/swagger marks every body as required. */
 function withOptionalBodies(document: Converted): Converted {
   for (const { requestBody } of Object.values<Converted>(document.paths).flatMap(Object.values)) {
@@ -220,4 +284,44 @@ function withAbsentNulls(document: Converted): Converted {
     for (const name of absentIfNull) if (name in properties) properties[name] = orNull(properties[name]);
   }
   return document;
+}
+
+/**
+ * Writes "this or null" as a list of types, such as `["integer", "null"]`. zod writes an `anyOf`, from which NSwag makes
+ * an empty class. Where a list does not work, NSwag also reads a `oneOf`. All three forms allow the same values.
+ */
+function withTypeLists<Document>(document: Document): Document {
+  return JSON.parse(JSON.stringify(document), (_name, value: UnionSchema | null) =>
+    value?.anyOf?.length === 2 && value.anyOf[1]?.type === 'null' ? mergeNull(value) : value,
+  );
+}
+
+function mergeNull(union: UnionSchema): object {
+  const { anyOf = [], ...outer } = union;
+  const inner = anyOf[0]!;
+  if (needOneOf.some((keyword) => keyword in inner)) return { oneOf: anyOf, ...outer };
+  if (typeof inner.type !== 'string') return union;
+  const description = [...new Set([outer.description, inner.description])].filter(Boolean).join('. ');
+  return {
+    ...inner,
+    ...outer,
+    type: [inner.type, 'null'],
+    ...(description !== '' && { description }),
+  };
+}
+
+/** Changes to the document that generated clients need, and that change nothing in what the routes accept. */
+function suitGenerators(schemas: Schemas): void {
+  for (const [schema, member] of unstatedDefaults) delete schemas[schema]!.properties[member]!.default;
+  nameTokenParams(schemas);
+}
+
+/** Three kinds of credentials have `params`, and openapi-python-client refuses to give three unnamed models the same name. */
+function nameTokenParams(schemas: Schemas): void {
+  for (const { properties } of schemas.CredentialsInput!.oneOf) {
+    if (properties.params === undefined) continue;
+    const { default: _, ...params } = properties.params;
+    Object.assign(schemas, { TokenParamsInput: params });
+    properties.params = { $ref: '#/components/schemas/TokenParamsInput' };
+  }
 }

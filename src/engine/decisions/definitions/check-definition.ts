@@ -1,6 +1,6 @@
 /**
  * Finds all errors in one upstream, rate limit or queue, as the body of a PUT or an entry of the config file gives it.
- * It checks the name, the shape, the rules of its kind (check-upstream.ts, check-rate-limit.ts), and that the
+ * It checks the name, the shape, the rules of its kind (check-upstream.ts, `rateLimitIssues`), and that the
  * definitions which it names exist. For example, a rate limit with `"upstreams": ["strip"]` gets the error
  * `unknown_upstream` at `/upstreams/0`, with the hint that "stripe" may be meant.
  *
@@ -17,15 +17,17 @@ import { checkShape } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import { listForms } from '../../model/definitions/access-fields.ts';
 import {
+  algorithmOfLimit,
   type DefinitionKind,
   queueSchema,
+  type RateLimit,
   rateLimitSchema,
   upstreamSchema,
 } from '../../model/definitions/definitions.ts';
 import { definitionNamePattern, definitionNameRule } from '../../model/definitions/field-forms.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
+import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { asksQuestions, lacksHeaders, unstatedHeaders } from './anonymous-questions.ts';
-import { rateLimitIssues } from './check-rate-limit.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
 import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';
 import { headerForms } from './hazards.ts';
@@ -41,6 +43,19 @@ const unstatedHeader: Issue = {
   pointer: '/idempotency_header',
   code: 'required',
   message: `is required. ${headerForms}`,
+};
+
+/** Fields of a rate limit whose issues have codes of their own. */
+const limitCodes: Readonly<Record<string, string>> = {
+  '/limit': 'invalid_limit',
+  '/burst': 'invalid_limit',
+  '/max_in_flight': 'invalid_limit',
+  '/per': 'invalid_period',
+};
+
+const coversNothing: Issue = {
+  code: 'limit_covers_nothing',
+  message: 'covers nothing: list at least one name in upstreams or queues',
 };
 
 /** The JSON pointer of each error is relative to the definition. */
@@ -113,4 +128,48 @@ function unknownName(kind: keyof Names, name: string, pointer: string, known: Na
   const word = kind.slice(0, -1);
   const message = `there is no ${word} "${name}"${didYouMean(name, known[kind].keys())}`;
   return [{ pointer, code: `unknown_${word}`, message }];
+}
+
+/**
+ * Checks a rate limit: its shape, and whether its fields fit together. For example, `{ "algorithm": "calendar_window",
+ * "limit": 1000, "per": 60 }` has two errors. That algorithm needs `calendar`, and it has no field `per`.
+ *
+ * One wrong field does not hide what is wrong with the others.
+ */
+function rateLimitIssues(definition: unknown): Issue[] {
+  const { issues = [] } = checkShape(rateLimitSchema, definition);
+  if (!isObject(definition)) return issues;
+  // The fields that are valid by themselves.
+  const sound = soundFields(rateLimitSchema, definition);
+  const algorithm = sound.algorithm && algorithmOfLimit(sound as RateLimit);
+  const period = sound.limit && algorithm ? periodFieldOf(algorithm) : undefined;
+  // A limit above 0 needs the field with its algorithm's period, such as `calendar`. A missing `per` is left to
+  // introduced-issues.ts, because `per` may be left out if the stored limit has one.
+  if (period && period !== 'per' && definition[period] == null && !issues.some((each) => each.pointer === `/${period}`))
+    issues.push({ pointer: `/${period}`, code: 'required', message: 'is required if limit is above 0' });
+  return [
+    ...issues.map((issue) => ({ ...issue, code: limitCodes[issue.pointer ?? ''] ?? issue.code })),
+    ...(sound.scope === 'process' ? processIssues(definition) : []),
+    ...(algorithm ? foreignIssues(definition, algorithm) : []),
+    ...(sound.upstreams?.length === 0 && sound.queues?.length === 0 ? [coversNothing] : []),
+  ];
+}
+
+/** Refuses fields of other algorithms, which would otherwise be ignored silently. */
+function foreignIssues(definition: Record<string, unknown>, algorithm: RateLimit['algorithm']): Issue[] {
+  return foreignFieldsOf(algorithm)
+    .filter((field) => definition[field] !== undefined)
+    .map((field) => ({ pointer: `/${field}`, code: 'unknown_field', message: `${algorithm} has no field "${field}"` }));
+}
+
+/** Refuses options that the scope `process` does not support. */
+function processIssues(definition: Record<string, unknown>): Issue[] {
+  const { algorithm = 'token_bucket', live_reserve = 0, counts_throttles } = definition;
+  const isSet = (field: string) => (definition[field] ?? false) !== false;
+  return [
+    ...(algorithm === 'token_bucket' ? [] : ['algorithm']),
+    ...['max_in_flight', 'by_partition', 'shares_cooldown', 'cost_from', 'settle_from'].filter(isSet),
+    ...(live_reserve === 0 ? [] : ['live_reserve']),
+    ...(counts_throttles === false ? ['counts_throttles'] : []),
+  ].map((field) => ({ pointer: `/${field}`, code: 'invalid', message: 'is not available with scope "process"' }));
 }

@@ -4,11 +4,13 @@
  */
 import type { Issue } from '../../../system/errors.ts';
 import { isObject } from '../../../system/json/members.ts';
-import { checkShape } from '../../../system/json/schema-issues.ts';
+import { checkShape, jsonPointer } from '../../../system/json/schema-issues.ts';
+import { headerIssue, secretPattern } from '../../../system/request/request-rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { type Credentials, credentialsSchema } from '../credentials/schema.ts';
-import { checkCredentials } from './check-credentials.ts';
-import type { CheckOptions } from './check-upstream.ts';
+import type { Checks } from '../credentials/credential-type.ts';
+import { isSecret, secretsIn } from '../credentials/fill-secrets.ts';
+import { type Credentials, credentialsSchema, textsOf, typeOf } from '../credentials/schema.ts';
+import { baseUrlIssues, type CheckOptions, secretIssues } from './check-upstream.ts';
 
 /** undefined: keep the stored ones. null: remove them. */
 export type GivenCredentials = Credentials | null | undefined;
@@ -16,6 +18,8 @@ export type GivenCredentials = Credentials | null | undefined;
 export const aboutGivenCredentials =
   'Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them';
 export const givenSchema = credentialsSchema.nullable().optional().describe(aboutGivenCredentials);
+
+type Settings = Partial<Pick<Upstream, 'allow_private_addresses' | 'idempotency_header'>>;
 
 /** Accepts an unchecked definition. */
 export function withoutCredentials(definition: unknown): unknown {
@@ -41,4 +45,49 @@ export function givenCredentialsIssues(
   if (credentials == null) return [];
   const { value, issues } = checkShape(credentialsSchema, credentials, '/credentials');
   return issues ?? checkCredentials(value, upstream, options);
+}
+
+/**
+ * Checks the credentials of an upstream or account, after they have passed the schema. Each `${NAME}` must be an
+ * allowed environment variable, and each type of credentials adds its own rules, such as that a `token_url` is a valid
+ * address. A message never repeats a value, because it may be a secret.
+ *
+ * Pointers begin with `/credentials`.
+ * @param upstream the upstream that has them, or that their account belongs to
+ */
+function checkCredentials(credentials: Credentials, upstream: Settings, options: CheckOptions): Issue[] {
+  const issues = textsOf(credentials).flatMap(([path, text]) => at(path, textIssues(text, options)));
+  const problems = typeOf(credentials).check?.(credentials, checksFor(upstream, options)) ?? {};
+  for (const [field, problem] of Object.entries(problems)) {
+    if (problem === undefined) continue;
+    issues.push(...at([field], [typeof problem === 'string' ? { code: 'invalid', message: problem } : problem]));
+  }
+  return issues;
+}
+
+function checksFor(upstream: Settings, { listed }: CheckOptions): Checks {
+  const hasSecret = (text: string) => secretsIn(text, listed).length > 0;
+  // The value of a `${NAME}` is unknown here, so an `x` stands for it in the check of a header's name.
+  const masked = (text: string) => text.replace(secretPattern, (whole, name) => (isSecret(name, listed) ? 'x' : whole));
+  return {
+    hasSecret,
+    headerName: (name) => headerIssue(masked(name), '', upstream.idempotency_header ?? null, new Set())?.[1],
+    headerValue: (value) => headerIssue('authorization', value, null, new Set())?.[1],
+    url: (url) => (hasSecret(url) ? undefined : urlIssues(url, upstream)[0]),
+  };
+}
+
+function at(path: readonly string[], issues: readonly Issue[]): Issue[] {
+  return issues.map((issue) => ({ ...issue, pointer: jsonPointer(['credentials', ...path]) }));
+}
+
+function textIssues(text: string, options: CheckOptions): Issue[] {
+  if (/\p{Surrogate}/u.test(text)) return [{ code: 'invalid', message: 'must not have lone surrogates' }];
+  return secretIssues(text, options);
+}
+
+function urlIssues(url: string, { allow_private_addresses = false }: Settings): Issue[] {
+  const userAdvice = 'put them in the other members of "credentials"';
+  if (/^https?:\/\//i.test(url) && URL.canParse(url)) return baseUrlIssues(url, allow_private_addresses, userAdvice);
+  return [{ code: 'invalid', message: 'must be an http or https URL' }];
 }

@@ -129,7 +129,7 @@ export function responseToStore(
       ? (unread ?? (rule === null ? findSuspect(answer, accept) : findExemptedSuspect(answer, rules, rule)))
       : null,
     packed: null,
-    // compressed-bodies.ts later compresses this body into `packed`.
+    // run-attempt.ts later compresses this body into `packed`.
     unpacked: fitsExcerpt(body, isConverted) ? undefined : body,
     missing: answer.complete ? null : 'incomplete',
   };

@@ -7,7 +7,6 @@
  *
  * This file runs no query and never throws: every error becomes an outcome.
  */
-
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
@@ -27,9 +26,9 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob, JobAt } from '../../model/jobs/job.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import type { SecretWatch } from '../credentials/secret-watch.ts';
+import { compressBody } from '../jobs/compressed-body.ts';
 import type { Sender, SendOptions } from '../outbound/send-request.ts';
 import { noCall, toRow } from './attempt-row.ts';
-import { withCompressedBodies } from './compressed-bodies.ts';
 import { inTurn, isShort, watchBlockedMs } from './in-turn.ts';
 import type { OpenStep } from './step.ts';
 import { openCall } from './steps/call.ts';
@@ -136,6 +135,33 @@ function decide(
     judge(step.readEvents?.(sent) ?? (isStream(sent) ? await readStream(sent, step.job, upstream) : sent)),
   );
   return judged.then(withCompressedBodies);
+}
+
+/**
+ * Compresses the response bodies of an ended call, before its outcome is written to the database.
+ *
+ * A row has its body in `response.unpacked` if the body cannot be stored as a short text. This moves it, deflated,
+ * to `response.packed`. It does the same for each job of a bulk call (`jobRows`). A long body is compressed in the
+ * thread pool, so it need not wait in the queue of `in-turn.ts`.
+ */
+function withCompressedBodies(call: SettleRow): SettleRow | Promise<SettleRow> {
+  const needsNoPacking = call.jobRows === undefined && call.response?.unpacked === undefined;
+  return needsNoPacking ? call : packBodies(call);
+}
+
+async function packBodies(call: SettleRow): Promise<SettleRow> {
+  // The jobs of a bulk call can share a body, which is then compressed only once.
+  const packedOnes = new Map<Buffer, Promise<Buffer | null>>();
+  const pack = async (row: SettleRow): Promise<SettleRow> => {
+    const { response } = row;
+    if (response?.unpacked === undefined) return row;
+    const { unpacked, isConverted } = response;
+    const packed = await packedOnes.getOrInsertComputed(unpacked, () => compressBody(unpacked, isConverted));
+    return { ...row, response: { ...response, packed, unpacked: undefined } };
+  };
+  if (call.jobRows === undefined) return pack(call);
+  const [row, ...jobRows] = await Promise.all([call, ...call.jobRows].map(pack));
+  return { ...row!, jobRows };
 }
 
 export interface RunAttemptDependencies extends RequestSources {

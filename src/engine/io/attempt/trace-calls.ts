@@ -12,12 +12,14 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
+import { eq } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
+import { orm } from '../../../db/orm.ts';
+import { batches } from '../../../db/schema.ts';
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { CallTracer } from './run-attempt.ts';
-import { readTraceparent } from './traceparent.ts';
 
 /** The number of batches whose submitter is remembered. The oldest one is removed first. */
 const maxRemembered = 1_000;
@@ -77,6 +79,18 @@ async function readSubmitter(database: Database, batchId: string): Promise<Submi
   return batch?.total === 1
     ? { parent: trace.setSpanContext(ROOT_CONTEXT, context), links: [] }
     : { parent: ROOT_CONTEXT, links: [{ context }] };
+}
+
+/**
+ * Reads the W3C `traceparent` header of the request that submitted a batch, and the batch's number of items. null: the
+ * request had none, or the batch is gone. Index used: batches_pkey.
+ */
+async function readTraceparent(database: Database, batchId: string) {
+  const [row] = await orm(database, 'read-traceparent')
+    .select({ traceparent: batches.traceparent, total: batches.total })
+    .from(batches)
+    .where(eq(batches.id, batchId));
+  return row?.traceparent == null ? null : { traceparent: row.traceparent, total: row.total };
 }
 
 function parseTraceparent(text: string): SpanContext | null {

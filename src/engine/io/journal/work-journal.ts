@@ -9,8 +9,11 @@
  * A *live call* is a request that an application sends through the gateway.
  */
 
+import { and, eq } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
 import type { EndedJobs, HeldJobs } from '../../../db/ended-jobs.ts';
+import { anyOf, orm } from '../../../db/orm.ts';
+import { doneJobs, jobs } from '../../../db/schema.ts';
 import type { Clock } from '../../../system/clock.ts';
 import type { ProblemCode } from '../../../system/errors.ts';
 import { holdsBeforeCall } from '../../../system/job-values.ts';
@@ -18,19 +21,16 @@ import { LineLimit } from '../../../system/line-limit.ts';
 import type { Logger } from '../../../system/logger.ts';
 import type { Metrics } from '../../../system/metrics.ts';
 import { type Health, type HealthSign, UpstreamHealth } from '../../decisions/outcome/outages/upstream-health.ts';
-import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
-import { messageOfRow } from '../../decisions/outcome/settle-row.ts';
+import { messageOfRow, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { jobRowsOf } from '../../decisions/packs/job-rows.ts';
 import { evenPaceRemedy } from '../../decisions/reports/remedies.ts';
 import { refusalKindOf } from '../../decisions/targets/blame.ts';
 import { type ClaimedJob, jobsOfCall, type Verdict } from '../../model/jobs/job.ts';
 import type { OutcomeClass } from '../../model/jobs/outcome.ts';
-import type { LoweredPace } from '../../model/windows/pace-in-force.ts';
-import { describePace } from '../../model/windows/pace-in-force.ts';
+import { describePace, type LoweredPace } from '../../model/windows/pace-in-force.ts';
 import type { FetchEnd, TokenLease } from '../tokens/token-store.ts';
 import { CallCounts } from './call-counts.ts';
 import { EvenHints } from './even-hints.ts';
-import { readFailedJobs } from './failed-jobs.ts';
 import { HeldLines } from './held-lines.ts';
 import { PaceLines } from './pace-lines.ts';
 
@@ -339,4 +339,15 @@ function signOf(row: SettleRow): HealthSign | null {
 /** Sluice itself has kept such a job back, for example because its tenant is excluded. No call has failed. */
 function isKeptBack({ outcome, next }: SettleRow): boolean {
   return outcome === 'not_sent' && 'reason' in next && holdsBeforeCall.includes(next.reason ?? '');
+}
+
+/** Details of failed jobs, for the log. Uses only primary keys. */
+async function readFailedJobs(database: Database, jobIds: readonly string[]) {
+  const { id, batchId, correlationId, upstream } = jobs;
+  const { reason, status, message } = doneJobs;
+  return orm(database)
+    .select({ job_id: id, batch_id: batchId, correlation_id: correlationId, upstream, reason, status, message })
+    .from(jobs)
+    .innerJoin(doneJobs, eq(doneJobs.jobId, id))
+    .where(and(anyOf(id, jobIds), anyOf(doneJobs.jobId, jobIds)));
 }

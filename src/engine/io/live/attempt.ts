@@ -7,7 +7,6 @@
  * `tickets.ts` decides when each attempt starts. An attempt runs as that of a job does, but with the caller's request,
  * and its response is not stored. It ends when the upstream's response has ended.
  */
-
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
 import { costsInAnswer } from '../../decisions/outcome/answers/costs-in-answer.ts';
 import { messageOfAnswer } from '../../decisions/outcome/errors/upstream-message.ts';
@@ -16,17 +15,23 @@ import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { buildLiveRequest } from '../../decisions/requests/build-request.ts';
 import { otherOrganisationCode } from '../../decisions/requests/other-organisation.ts';
 import type { Costs } from '../../model/definitions/costs.ts';
-import type { Upstream } from '../../model/definitions/definitions.ts';
+import { maxTimeoutMs, type Upstream } from '../../model/definitions/definitions.ts';
 import { tenantNotAllowed } from '../../model/definitions/tenants.ts';
 import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
 import { type CallResult, type UpstreamAnswer, unfitBodyCode } from '../../model/jobs/outcome.ts';
 import { type AttemptOptions, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
 import type { LiveCaller } from '../attempt/steps/live.ts';
+import type { Timeout } from '../outbound/call.ts';
 import { BodyQueue } from './body-queue.ts';
 import { type LiveExchange, type LiveFailure, type LiveRequest, type Respond, ResponseCut } from './exchange.ts';
 import { Relay } from './relay.ts';
-import { cutBySlowCaller, cutByTimeout, maxResponseMs, maxSilenceMs } from './response-time.ts';
 import type { LiveAttempt } from './ticket.ts';
+
+/**
+ * The total time for which a slow caller may pause the read, because its call occupies a slot meanwhile. If
+ * `maxResponseMs` is longer, that time applies.
+ */
+const maxAllPausesMs = 600_000;
 
 /** `last` is what the caller gets if no further attempt follows: the latest response, or the reason why none came. */
 export function openExchange(request: LiveRequest, respond: Respond, deps: RunAttemptDependencies): LiveExchange {
@@ -110,6 +115,36 @@ async function makeCall(
   const row = await runAttempt(asJob, upstream, options, deps, caller);
   const cut = result?.kind === 'answered' && result.answer.ended === false ? result.answer : null;
   return { row: cut === null ? row : { ...row, costs: overruns(job, cut) }, relay, result };
+}
+
+/**
+ * By default, the whole response has the upstream's `timeout_ms`, such as 15 s. With `live_streams`, it may last two
+ * hours, and those 15 s limit each silence instead. The sender watches both times.
+ */
+function maxResponseMs({ live_streams, timeout_ms }: Upstream): number {
+  return live_streams ? maxTimeoutMs : timeout_ms;
+}
+
+function maxSilenceMs({ live_streams, timeout_ms, idle_timeout_ms }: Upstream): number | null {
+  return idle_timeout_ms ?? (live_streams ? timeout_ms : null);
+}
+
+/** The error names the setting that has cut the response. */
+function cutByTimeout(kind: Timeout, upstream: Upstream): ResponseCut {
+  if (kind === 'deadline') return cutByLength(`the response took ${maxResponseMs(upstream)} ms`, upstream);
+  const setting = upstream.idle_timeout_ms === null ? 'timeout_ms' : 'idle_timeout_ms';
+  return new ResponseCut(`the API sent nothing for ${maxSilenceMs(upstream)} ms`, setting);
+}
+
+/** A caller that reads too slowly is cut off too. undefined: it is fast enough. */
+function cutBySlowCaller({ pauseMs, allPausesMs }: BodyQueue, upstream: Upstream): ResponseCut | undefined {
+  const maxMs = maxResponseMs(upstream);
+  const isTooSlow = pauseMs >= maxMs || allPausesMs >= Math.max(maxAllPausesMs, maxMs);
+  return isTooSlow ? cutByLength('the caller read too slowly', upstream) : undefined;
+}
+
+function cutByLength(reason: string, { live_streams }: Upstream): ResponseCut {
+  return new ResponseCut(reason, live_streams ? 'live_streams' : 'timeout_ms');
 }
 
 /** Adds what the relay has found in a stream of server-sent events to the result of the call. */

@@ -11,7 +11,6 @@
  * Invariant: once `isPassed` is true, the call is never repeated. A response that ends before stays here until `pass`
  * is called.
  */
-
 import type { Clock } from '../../../system/clock.ts';
 import { PieceRedactor } from '../../decisions/credentials/redact-pieces.ts';
 import {
@@ -23,15 +22,16 @@ import {
 import { answerJson } from '../../decisions/outcome/answers/answer-json.ts';
 import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answers/answer-text.ts';
 import { EventSearch, isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
+import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
 import { readAnswer } from '../../decisions/outcome/meaning.ts';
 import { readsBody } from '../../decisions/outcome/rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import type { Meaning } from '../../model/definitions/rule.ts';
+import { allowedThrottles } from '../../model/definitions/retry-time.ts';
+import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { ResponseHead } from '../../model/jobs/outcome.ts';
 import type { BodyQueue } from './body-queue.ts';
 import type { Respond } from './exchange.ts';
-import { bodyMayCauseRepeat, causesRepeat, rulesThatSearch } from './withhold.ts';
 
 /** How long a response may wait for the start of its body. The body of a throttle comes with its headers. */
 const maxUndecidedMs = 1_000;
@@ -55,6 +55,8 @@ export interface RelayContext {
   /** The error for the application if the body breaks off. */
   whyBroken(): Error;
 }
+
+type LiveJob = Pick<ClaimedJob, 'throttles' | 'token'>;
 
 export class Relay implements BodyReader {
   /** Makes the sender check after each piece whether the queue to the caller is full. */
@@ -209,4 +211,39 @@ export class Relay implements BodyReader {
       this.isAbandoned = true;
     }
   }
+}
+
+/**
+ * Only a throttle and a new OAuth token repeat a live call. Sluice can repeat it only while the caller has seen
+ * nothing, so such a response is withheld.
+ */
+function causesRepeat(meaning: Rule['then'], job: LiveJob, upstream: Upstream): boolean {
+  if (meaning === 'throttle') return job.throttles < allowedThrottles(upstream);
+  return meaning === 'stop' && job.token !== undefined;
+}
+
+/**
+ * Whether the body of this response could have the cause for a repeat. For example, a rule may say that a 200 with the
+ * text "rate limited" is a throttle.
+ */
+function bodyMayCauseRepeat(head: ResponseHead, job: LiveJob, upstream: Upstream): boolean {
+  if (head.status === 403 && causesRepeat('throttle', job, upstream)) return true;
+  const isStream = isEventStream(contentTypeOf(head));
+  return upstream.rules.some(({ then, status, header, body, contains }) => {
+    if (!causesRepeat(then, job, upstream) || !matchesHeaders(header, head.headers)) return false;
+    const asksBody = body !== undefined || contains !== undefined;
+    // A stream with an error event counts as a 500.
+    return (asksBody && matchesStatus(status, head.status)) || (isStream && matchesStatus(status, 500));
+  });
+}
+
+/** The rules with `contains` that the body of this response could meet. */
+function rulesThatSearch(head: ResponseHead, { rules }: Upstream): Rule[] {
+  const isStream = isEventStream(contentTypeOf(head));
+  return rules.filter(
+    ({ status, header, contains }) =>
+      contains !== undefined &&
+      matchesHeaders(header, head.headers) &&
+      (matchesStatus(status, head.status) || (isStream && matchesStatus(status, 500))),
+  );
 }

@@ -24,7 +24,6 @@ import type { PooledCall } from './connection-pool.ts';
 import { codingsOf } from './content-coding.ts';
 import { errorText } from './error-text.ts';
 import type { NameWaits } from './name-waits.ts';
-import { codedPartText, passedHead } from './passed-head.ts';
 import { type Answered, type BodyIssue, type ReadCall, ResponseReader } from './response-reader.ts';
 import type { SpareConnections } from './spare-connections.ts';
 
@@ -92,6 +91,9 @@ interface CallRoute {
   /** Whether a new connection to the server is waiting for DNS. */
   readonly waitsForName: boolean;
 }
+
+const codedPartText =
+  'the response is a part of a compressed file, in which Sluice cannot redact secrets; repeat the request without Range';
 
 /**
  * undici calls the `on…` methods, which come first. `check` follows, which enforces the timeouts. All ways to end lead
@@ -178,7 +180,7 @@ export class Call implements PooledCall, WatchedCall, ReadCall {
     const { passOn } = this.#options;
     const passed = passOn && passedHead(head, this.secrets.length > 0);
     // Only for the gateway: the response is a byte range of a compressed file. Secrets cannot be redacted in that, so
-    // it is not passed on (passed-head.ts).
+    // it is not passed on (`passedHead`).
     if (passed === null) {
       this.#endSent('aborted', codedPartText);
       this.abort();
@@ -327,4 +329,32 @@ export class Call implements PooledCall, WatchedCall, ReadCall {
   abort(): void {
     this.controller?.abort(givenUp);
   }
+}
+
+/**
+ * Decides whether Sluice's gateway decompresses a response on its way to the caller, and corrects the headers to match.
+ *
+ * Sluice must decompress a body to redact secrets in it. So a gzip response loses `content-encoding` and
+ * `content-length`. A 206 with the bytes 100 to 199 of a gzip file cannot be decompressed, because a range counts
+ * compressed bytes (RFC 9110, 14.1.2). The caller could join such parts and read a secret. So a part passes only if the
+ * call has no secrets. Otherwise, only a range that covers the whole file passes, as a 200.
+ *
+ * `codings` are to be removed. null: the response must not pass.
+ */
+function passedHead(head: ResponseHead, hasSecrets: boolean): { head: ResponseHead; codings: string[] } | null {
+  const { status } = head;
+  const { 'content-encoding': coding, 'content-length': _codedLength, ...headers } = head.headers;
+  const codings = codingsOf(coding);
+  if (codings.length === 0) return { head, codings };
+  if (!isByteRange(head)) return { head: { status, headers }, codings };
+  if (!hasSecrets) return { head, codings: [] };
+  const { 'content-range': range, ...ofWhole } = headers;
+  const [, last, size] = /^bytes 0-(\d+)\/(\d+)$/i.exec(String(range)) ?? [];
+  return Number(last) + 1 === Number(size) ? { head: { status: 200, headers: ofWhole }, codings } : null;
+}
+
+// cspell:ignore byteranges
+/** Some APIs send a 206 for a page of a list, which is a complete body. */
+function isByteRange({ status, headers: { 'content-range': range, 'content-type': type } }: ResponseHead): boolean {
+  return status === 206 && (/^bytes/i.test(String(range)) || /^multipart\/byteranges/i.test(String(type)));
 }

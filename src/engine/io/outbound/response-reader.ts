@@ -57,7 +57,7 @@ export class ResponseReader {
   #waitsForRoom = false;
   #wakeDecoder: (() => void) | null = null;
 
-  /** @param shownHead what a caller gets if the response is passed on (`passed-head.ts`) */
+  /** @param shownHead what a caller gets if the response is passed on (`passedHead` in call.ts) */
   constructor(call: ReadCall, options: ReadOptions, clock: Clock, head: ResponseHead, shownHead: ResponseHead) {
     this.head = head;
     this.#call = call;

@@ -6,14 +6,14 @@
  * before the next try, as after a 503. This file uses no database. `worker/token-loop.ts` first takes a lease on the
  * fetch, so that only one worker makes it, and stores the result afterwards.
  */
-
-import { hash } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
-import { fillCredentials, listedFor, type ReadSecret } from '../../decisions/credentials/fill-secrets.ts';
+import { fillCredentials, listedFor, type NotSent, type ReadSecret } from '../../decisions/credentials/fill-secrets.ts';
 import { type Grants, refreshTokenToSend, withRotated } from '../../decisions/credentials/grants.ts';
-import type { OAuthCredentials } from '../../decisions/credentials/schema.ts';
+import type { JwtCredentials, OAuthCredentials } from '../../decisions/credentials/schema.ts';
+import { signingKeyOf } from '../../decisions/credentials/signing-key.ts';
 import { mayReach, upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
 import type { Vault } from '../../decisions/credentials/vault.ts';
 import { delayed, type Failure, readTokenResponse } from '../../decisions/outcome/accounts/token-response.ts';
@@ -22,7 +22,6 @@ import { buildTokenRequest, type SentCredentials, secretsOf } from '../../decisi
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 import type { Sender } from '../outbound/send-request.ts';
-import { signAssertion } from './assertion.ts';
 import type { FetchEnd, TokenLease } from './token-store.ts';
 
 export interface FetchDependencies {
@@ -41,6 +40,9 @@ const backoff = { base_ms: 500, cap_ms: 60_000 };
  * this time or more, because the provider may still have an earlier refresh in progress.
  */
 const confirmMs = 2_000;
+
+/** Salesforce accepts no longer life. */
+const assertionLifeSeconds = 180;
 
 /** @param elapsedMs the time since before the lease was asked for */
 export async function fetchToken(
@@ -135,4 +137,22 @@ export function failed({ failures, isUnconfirmed, usableForMs }: TokenLease, fai
     delayMs = Math.max(confirmMs * random01, isUnconfirmed ? Math.min(delayMs, usableForMs) : 0);
   }
   return { ...failure, delayMs: Math.max(delayMs, failure.waitMs ?? 0) };
+}
+
+/**
+ * Signs the assertion that `oauth2_jwt_bearer` trades for a token (RFC 7523, 2.1 and 3). No message repeats a part of the key.
+ * @param credentials with their secrets filled in
+ */
+async function signAssertion(credentials: JwtCredentials, nowWallMs: number): Promise<string | NotSent> {
+  const { issuer, subject, token_url, audience = token_url, scope } = credentials;
+  const key = signingKeyOf(credentials.private_key);
+  if (typeof key === 'string') return { kind: 'not_sent', code: 'invalid_key', error: `private_key ${key}` };
+  const iat = Math.floor(nowWallMs / 1000);
+  // Google reads the scope from the assertion, and the standard reads it from the request.
+  const claims = { iss: issuer, aud: audience, ...(subject && { sub: subject }), ...(scope && { scope }) };
+  // Few processes sign, so the start does not wait for this package.
+  const { SignJWT } = await import('jose/jwt/sign');
+  return new SignJWT({ ...claims, iat, exp: iat + assertionLifeSeconds, jti: randomUUID() })
+    .setProtectedHeader({ alg: 'RS256', typ: 'JWT' })
+    .sign(key);
 }

@@ -10,7 +10,6 @@
  * 3. `errorInValues`: XML, form fields or lines. They are parsed, and `suspect-signs.ts` searches them like JSON for a
  * *sign* of failure, such as `stat` with the value `fail`.
  */
-// cspell:ignore jsonlines unauthori
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { storable } from '../../../../system/storable-text.ts';
 import type { Rule } from '../../../model/definitions/rule.ts';
@@ -21,7 +20,8 @@ import { credentialWords, kindOf, textOf } from '../errors/suspect-forms.ts';
 import { findPage } from './suspect-page.ts';
 import { wordsOfError } from './suspect-rule.ts';
 import { findSigns, type Sign } from './suspect-signs.ts';
-import { xmlValues } from './xml-values.ts';
+
+// cspell:ignore jsonlines unauthori
 
 interface TextError {
   readonly message: string;
@@ -51,6 +51,21 @@ const otherRefusal = /^(?:(?:invalid|expired) (?:key|token)|throttled|unauthori[
  * Words such as "rate limit" must begin within this many characters of the line. That leaves room for "Sorry, your".
  */
 const maxRefusalOffset = 24;
+
+interface Element {
+  readonly name: string;
+  readonly members: Map<string, unknown[]>;
+  text: string;
+}
+
+/**
+ * Matches one of: CDATA (group 1), a comment, a tag (2: its slash, 3: its name without a prefix, 4: the rest), other
+ * markup, or text (5).
+ */
+const xmlToken = /<!\[CDATA\[(.*?)\]\]>|<!--.*?-->|<(\/?)(?:[\w.-]+:)?([\w.-]+)((?:[\s/][^<>]*)?)>|<[^<>]*>|([^<]+)/gs;
+const xmlAttribute = /\s([\w.:-]+)\s*=\s*(["'])(.*?)\2/gs;
+/** Attributes such as `xmlns` or `type="array"` are no data. They would make an empty list of errors look filled. */
+const aboutXml = /^\s(?:xmlns|\w+:|nil\b|class\b|type=.(?:array|integer|string|boolean)\b)/;
 
 export function findTextError(
   answer: Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut'>,
@@ -121,6 +136,54 @@ function valuesOf(text: string): unknown[] {
     return name === undefined || noError.test(value!) ? [] : [[name.trim(), value!.trim()]];
   });
   return [Object.fromEntries(fields)];
+}
+
+/**
+ * Reads short XML as the JSON that an API would send in its place: `<rsp stat="fail"><err code="1"/></rsp>` becomes
+ * `{"stat": "fail", "err": {"code": "1"}}`. It serves only the search for errors, so it checks nothing and expands no entity.
+ */
+function xmlValues(xml: string): unknown {
+  const open: Element[] = [{ name: '', members: new Map(), text: '' }];
+  const close = (): void => {
+    const element = open.pop()!;
+    addMember(open.at(-1)!, element.name, asValue(element));
+  };
+  for (const [, literal, slash, name, rest = '', text] of xml.matchAll(xmlToken)) {
+    if (name === undefined) open.at(-1)!.text += literal ?? text ?? '';
+    else if (slash === '') open.push(openElement(name, rest));
+    if ((slash === '/' || rest.endsWith('/')) && open.length > 1) close();
+  }
+  while (open.length > 1) close();
+  return withoutWrappers(asValue(open[0]!));
+}
+
+function openElement(name: string, attributes: string): Element {
+  const element = { name, members: new Map(), text: '' };
+  for (const [whole, key, , value] of attributes.matchAll(xmlAttribute)) {
+    if (!aboutXml.test(whole)) addMember(element, key!, value);
+  }
+  return element;
+}
+
+function addMember({ members }: Element, name: string, value: unknown): void {
+  members.getOrInsert(name, []).push(value);
+}
+
+function asValue({ name, members, text }: Element): unknown {
+  if (members.size === 0) return text.trim();
+  const entries = [...members].map(([key, values]) => [key, values.length === 1 ? values[0] : values]);
+  return Object.fromEntries(text.trim() === '' ? entries : [...entries, [name, text.trim()]]);
+}
+
+/**
+ * Removes outer elements that have only one child, such as the root or SOAP's `Envelope` and `Body`, unless they are
+ * errors.
+ */
+function withoutWrappers(value: unknown): unknown {
+  const [only, ...others] = typeof value === 'object' && value !== null ? Object.entries(value) : [];
+  if (only === undefined || others.length > 0) return value;
+  const [name, inner] = only;
+  return typeof inner === 'object' && kindOf(name, inner) === null ? withoutWrappers(inner) : value;
 }
 
 /**

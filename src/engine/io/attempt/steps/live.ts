@@ -4,7 +4,7 @@
  *
  * The caller (`live/attempt.ts`) supplies the request. `decideSettlement` classifies the response as it does for a job,
  * so a 429 begins a cooldown too. But the response is not stored, and a lost one leads to no search for its record.
- * `withhold.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
+ * `relay.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
  */
 
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';

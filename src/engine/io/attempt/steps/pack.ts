@@ -7,13 +7,22 @@
  */
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
 import { acceptPack, decidePack, refuseLateRepeat } from '../../../decisions/packs/decide-pack.ts';
-import { joinBodies } from '../../../decisions/packs/pack-body.ts';
+import { onlyElementOf } from '../../../decisions/packs/pack-element.ts';
 import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';
 import type { Costs } from '../../../model/definitions/costs.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { PackEntry } from '../../../model/definitions/pack-entry.ts';
 import { type JobAt, jobsOfCall } from '../../../model/jobs/job.ts';
 import { packRow } from '../pack-row.ts';
 import type { OpenStep } from '../step.ts';
+
+interface PackBody {
+  /** The first body, with the elements of all in its array. */
+  readonly text: string;
+  readonly elements: readonly Buffer[];
+}
+
+const comma = Buffer.from(',');
 
 export function openPack(leader: JobAt<'pack'>, upstream: Upstream): OpenStep {
   const { entry, isSealed } = leader.pack;
@@ -49,4 +58,23 @@ export function openPack(leader: JobAt<'pack'>, upstream: Upstream): OpenStep {
  */
 function costsOf({ costs, pack }: JobAt<'pack'>): Costs | null {
   return costs && Object.fromEntries(Object.entries(costs).map(([limit, own]) => [limit, pack.costs?.[limit] ?? own]));
+}
+
+/**
+ * Builds the body of a pack. Each job's body has an array with one element: `{"records":[1]}` and `{"records":[2]}`
+ * become `{"records":[1,2]}`. null: a body does not have exactly one element.
+ *
+ * The same jobs in the same order always give the same bytes, so a repeat under the same idempotency key is identical.
+ */
+function joinBodies(entry: PackEntry, texts: readonly (string | null)[]): PackBody | null {
+  const bodies = texts.map((text) => Buffer.from(text ?? ''));
+  const elements = bodies.flatMap((body) => onlyElementOf(body, entry) ?? []);
+  const [around, first] = [bodies[0], elements[0]];
+  if (around === undefined || first === undefined || elements.length < bodies.length) return null;
+  const end = first.byteOffset - around.byteOffset + first.length;
+  const added = elements.slice(1).flatMap((element) => [comma, element]);
+  return {
+    text: Buffer.concat([around.subarray(0, end), ...added, around.subarray(end)]).toString(),
+    elements,
+  };
 }

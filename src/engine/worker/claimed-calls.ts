@@ -18,19 +18,32 @@ import { Slots } from './slots.ts';
 /** The name under which request bodies count in the memory budget. The slash keeps it apart from the tenants' names. */
 const memoryOwner = '/worker';
 
-/** A job has a slot in every phase but the first. A *live* call, a request that waits at the gateway, needs none. */
-type Phase =
-  | 'waiting'
-  /**
-   * Only for an unsafe job that was claimed before a slot was free (*prefetched*). It has got its slot, and waits until
-   * the database has recorded that its call may leave (`releaseJob`).
-   */
-  | 'releasing'
+/**
+ * Where a call is on its way through the worker. It skips the states that it does not need. A job has a slot from
+ * `releasing` on, and a live call needs none.
+ *
+ *     prefetched ──► releasing ──┐
+ *                                ├──► booked ──► calling ──► ended
+ *     waiting ───────────────────┘
+ */
+type CallState =
+  /** It was claimed before a slot was free, and waits for one. */
+  | { readonly is: 'prefetched' }
+  /** It was claimed for a free slot, and is about to get it. */
+  | { readonly is: 'waiting'; readonly mark: Mark | null }
+  /** An unsafe job has got its slot, and waits until the database has recorded that its call may leave. */
+  | { readonly is: 'releasing' }
   /** It waits for its start time. */
-  | 'booked'
-  | 'calling'
+  | { readonly is: 'booked'; readonly mark: Mark | null }
+  | { readonly is: 'calling' }
   /** It keeps its slot until its outcome is written. */
-  | 'ended';
+  | { readonly is: 'ended' };
+
+/**
+ * The write that marks a booked job as "not called" (`job-runner.ts`). If it resolves to false, the write has failed,
+ * but might still commit later. The call must then not leave.
+ */
+export type Mark = Promise<boolean>;
 
 export interface ClaimedCall {
   readonly job: ClaimedJob;
@@ -49,7 +62,7 @@ export interface ClaimedCall {
   readonly isUnsafe: boolean;
   /** The next job of its FIFO run (`fifo-runs.ts`). */
   follower?: ClaimedCall;
-  phase: Phase;
+  state: CallState;
 }
 
 export interface ClaimedCallsOptions {
@@ -73,7 +86,7 @@ export class ClaimedCalls {
   readonly #lostLeases = new Set<string>();
   readonly #slots: Slots<ClaimedCall>;
   #ended = 0;
-  /** The number of calls in the phase `ended` that have a slot. `#ended` also counts live calls. */
+  /** The number of calls in the state `ended` that have a slot. `#ended` also counts live calls. */
   #settlingSlots = 0;
   #onIdle: (() => void) | undefined;
 
@@ -134,9 +147,9 @@ export class ClaimedCalls {
    */
   get isDoubtBounded(): boolean {
     let [jobs, unsafe] = [0, 0];
-    for (const { isUnsafe, job, phase } of this.#calls.values()) {
+    for (const { isUnsafe, job, state } of this.#calls.values()) {
       if (job.step !== 'live') jobs += 1;
-      if (isUnsafe && !(job.prefetched && phase === 'waiting')) unsafe += 1;
+      if (isUnsafe && state.is !== 'prefetched') unsafe += 1;
     }
     return unsafe <= this.#options.concurrency && jobs <= this.#options.concurrency + maxPrefetched;
   }
@@ -177,7 +190,7 @@ export class ClaimedCalls {
   }
 
   keepUntilWritten(call: ClaimedCall): void {
-    call.phase = 'ended';
+    call.state = { is: 'ended' };
     this.#ended += 1;
     if (call.job.step !== 'live') this.#settlingSlots += 1;
     if (this.unfinished === 0) this.#onIdle?.();
@@ -188,7 +201,7 @@ export class ClaimedCalls {
     if (this.#ended + this.#lostLeases.size === 0) return;
     for (const lease of rows.map(leaseOf)) {
       const call = this.#calls.get(lease);
-      if (call?.phase === 'ended') this.remove(call);
+      if (call?.state.is === 'ended') this.remove(call);
       if (this.#lostLeases.delete(lease)) this.#options.onSlotFreed();
     }
   }
@@ -197,7 +210,7 @@ export class ClaimedCalls {
   remove(call: ClaimedCall): void {
     this.#forget(call);
     if (call.job.step === 'live') return;
-    if (call.phase === 'ended') this.#settlingSlots -= 1;
+    if (call.state.is === 'ended') this.#settlingSlots -= 1;
     this.#slots.ended(call);
     this.#options.onSlotFreed();
   }
@@ -214,7 +227,7 @@ export class ClaimedCalls {
 
   #forget(call: ClaimedCall): void {
     this.#calls.delete(call.lease);
-    if (call.phase === 'ended') this.#ended -= 1;
+    if (call.state.is === 'ended') this.#ended -= 1;
     this.#options.memory.give(memoryOwner, bytesOf(call));
     if (this.unfinished === 0) this.#onIdle?.();
   }

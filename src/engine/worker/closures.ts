@@ -78,7 +78,10 @@ export class ClosedTargets {
    * evenly spaced calls could not make up for the lost start times.
    */
   #returnWaiting(call: ClaimedCall): void {
-    this.#calls.recall(({ phase, target }) => target === call.target && (phase === 'waiting' || phase === 'releasing'));
+    this.#calls.recall(
+      ({ state: { is }, target }) =>
+        target === call.target && (is === 'prefetched' || is === 'waiting' || is === 'releasing'),
+    );
   }
 }
 

@@ -180,7 +180,7 @@ export class Dispatcher {
    */
   close(): void {
     this.#isClosed = true;
-    this.#parts.calls.recall(({ phase }) => phase === 'waiting' || phase === 'booked');
+    this.#parts.calls.recall(({ state: { is } }) => is === 'prefetched' || is === 'waiting' || is === 'booked');
     this.#parts.settler.flush();
   }
 
@@ -193,7 +193,7 @@ export class Dispatcher {
     const { calls } = this.#parts;
     for (const { job, permit } of calls)
       if (job.step !== 'live' && leased?.get(job.jobId) !== job.epoch) permit.abort();
-    calls.recall(({ phase }) => phase === 'booked');
+    calls.recall(({ state }) => state.is === 'booked');
   }
 
   /** Returns the jobs of claims whose result was lost. */
@@ -266,7 +266,7 @@ export class Dispatcher {
         goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + unlimitedMs),
         prefetchId: job.prefetched && !job.isFollower ? claim.prefetchId : null,
         isUnsafe: job.step !== 'live' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
-        phase: 'waiting',
+        state: job.prefetched ? { is: 'prefetched' } : { is: 'waiting', mark: null },
       };
     });
     calls.forEach((call, at) => {

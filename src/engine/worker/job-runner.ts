@@ -3,11 +3,10 @@
  * outcome. The entry is `run`. A call's `permit` says whether it may still start. After `permit.recall()`, the job goes
  * back to its queue without a call.
  *
- * The rest of the file is for jobs that wait in the worker first. A *prefetched* job was claimed before a slot was
- * free, and a *booked* one has a start time up to 250 ms ahead. Suppose that the worker crashes in that wait, and the
- * job is a POST without an idempotency key (`isUnsafe`). It would be held for a person, although it never left. So the
- * database can mark such jobs as "not called" (`claim/leases.ts`). This class *releases* a job, which removes that
- * mark, before its call starts.
+ * A prefetched or booked job waits in the worker first. Suppose that the worker crashes in that wait, and the job is a
+ * POST without an idempotency key (`isUnsafe`). It would be held for a person, although it never left. So the database
+ * can mark such jobs as "not called", and this class releases a job before its call starts (`claim/leases.ts`).
+ * `CallState` in `claimed-calls.ts` lists the states through which a call goes.
  */
 import type { Database } from '../../db/database.ts';
 import type { Logger } from '../../system/logger.ts';
@@ -18,7 +17,7 @@ import type { SpareConnections } from '../io/outbound/spare-connections.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 import type { AnswerMemory } from './answer-memory.ts';
-import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
+import type { ClaimedCall, ClaimedCalls, Mark } from './claimed-calls.ts';
 import type { ConnectAhead } from './connect-ahead.ts';
 import type { FifoRuns } from './fifo-runs.ts';
 import type { Outcomes } from './outcomes.ts';
@@ -49,29 +48,25 @@ export interface JobRunnerParts {
 
 export class JobRunner {
   readonly #parts: JobRunnerParts;
-  /**
-   * For each booked job, the write of its "not called" mark. If it resolves to false, the write has failed, but might
-   * still commit later. The call must then not leave.
-   */
-  readonly #marks = new WeakMap<ClaimedCall, Promise<boolean>>();
 
   constructor(parts: JobRunnerParts) {
     this.#parts = parts;
   }
 
   async run(call: ClaimedCall): Promise<void> {
-    const { database, workerId, meter, shares, answers, outcomes } = this.#parts;
+    const { meter, shares, answers, outcomes } = this.#parts;
     const { job, permit } = call;
     shares.taken(job);
-    if (job.prefetched && call.isUnsafe && !job.isFollower) {
-      call.phase = 'releasing';
-      if (!(await this.#isWritten(releaseJob(database, workerId, job)))) permit.recall();
+    const mark = call.state.is === 'waiting' ? call.state.mark : null;
+    if (call.state.is === 'prefetched' && call.isUnsafe && !job.isFollower) {
+      call.state = { is: 'releasing' };
+      if (!(await this.#release(job))) permit.recall();
     }
-    if (permit.isBooked) call.phase = 'booked';
+    if (permit.isBooked) call.state = { is: 'booked', mark };
     else this.#begin(call);
     const row = await this.#attempt(call);
     answers.end(call);
-    if (call.phase === 'calling') meter.ended(job.groupId, !row.permitUnused);
+    if (call.state.is === 'calling') meter.ended(job.groupId, !row.permitUnused);
     shares.ended(job, row, permit.bookedWaitMs);
     if (job.counted) await this.#parts.runs.ended(call, row);
     else outcomes.ended(call, row);
@@ -93,18 +88,18 @@ export class JobRunner {
 
   /**
    * Marks booked jobs that are unsafe to repeat as "not called", so that a crash during their wait does not hold them.
-   * It skips jobs whose wait is too short to write the mark and remove it again.
+   * It skips jobs whose wait is too short to write the mark and remove it again. Must precede `calls.add`.
    */
   markBooked(claimed: readonly ClaimedCall[]): void {
     const { database, workerId, meter } = this.#parts;
     const { permitMs } = meter;
     const booked = claimed.filter(
-      ({ job, isUnsafe, permit }) => isUnsafe && !job.prefetched && permit.bookedWaitMs > permitMs,
+      ({ state, isUnsafe, permit }) => isUnsafe && state.is === 'waiting' && permit.bookedWaitMs > permitMs,
     );
     if (booked.length === 0) return;
     const jobs = booked.map(({ job }) => job);
     const mark = this.#isWritten(markUncalled(database, workerId, jobs).then(() => true));
-    for (const call of booked) this.#marks.set(call, mark);
+    for (const call of booked) call.state = { is: 'waiting', mark };
   }
 
   #attempt(call: ClaimedCall): Promise<SettleRow> {
@@ -125,27 +120,32 @@ export class JobRunner {
 
   /** Waits for a booked start, and opens the connection meanwhile. false: the call must not start. */
   async #untilStart(call: ClaimedCall): Promise<boolean> {
-    const starts = await this.#parts.connectAhead.during(call.job, call.upstream!, this.#releaseInTime(call));
-    if (starts && call.phase === 'booked') this.#begin(call);
+    const mark = call.state.is === 'booked' ? call.state.mark : null;
+    if (mark !== null) call.state = { is: 'booked', mark: null };
+    const isDue = mark === null ? call.permit.untilStart() : this.#releaseInTime(call, mark);
+    const starts = await this.#parts.connectAhead.during(call.job, call.upstream!, isDue);
+    if (starts && call.state.is === 'booked') this.#begin(call);
     return starts;
   }
 
-  async #releaseInTime(call: ClaimedCall): Promise<boolean> {
-    const { database, workerId, meter } = this.#parts;
-    const { job, permit } = call;
-    const mark = this.#marks.get(call);
-    this.#marks.delete(call);
+  /** Waits for the start of a marked job. If the mark cannot be written or removed, the job goes back. */
+  async #releaseInTime({ job, permit }: ClaimedCall, mark: Mark): Promise<boolean> {
     // Remove the mark shortly before the start, so that it covers most of the wait. `meter.permitMs` is the time of two
-    // claims with a margin, and a quarter is left for this write. If the write fails, the job goes back.
-    if (mark !== undefined && (await permit.until(permit.startsAtMs - meter.permitMs / 4))) {
-      if (!(await mark) || !(await this.#isWritten(releaseJob(database, workerId, job)))) permit.recall();
+    // claims with a margin, and a quarter is left for this write.
+    if (await permit.until(permit.startsAtMs - this.#parts.meter.permitMs / 4)) {
+      if (!(await mark) || !(await this.#release(job))) permit.recall();
     }
     return permit.untilStart();
   }
 
+  #release(job: ClaimedJob): Promise<boolean> {
+    const { database, workerId } = this.#parts;
+    return this.#isWritten(releaseJob(database, workerId, job));
+  }
+
   /** The speed of calls counts from here, so a booked wait does not make them look slow. */
   #begin(call: ClaimedCall): void {
-    call.phase = 'calling';
+    call.state = { is: 'calling' };
     const { meter } = this.#parts;
     meter.started(call.job.groupId, prefetchCostOf(call, meter));
   }

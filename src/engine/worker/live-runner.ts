@@ -24,11 +24,11 @@ export class LiveRunner {
   async run(call: ClaimedCall): Promise<void> {
     const { tickets, outcomes } = this.#parts;
     const { job, upstream, permit } = call;
-    call.phase = permit.isBooked ? 'booked' : 'calling';
+    call.state = permit.isBooked ? { is: 'booked', mark: null } : { is: 'calling' };
     tickets.admitted(job, permit);
     const untilStart = async () => {
       const starts = await permit.untilStart();
-      if (starts) call.phase = 'calling';
+      if (starts) call.state = { is: 'calling' };
       return starts;
     };
     const row = await tickets.attempt(job, upstream, {

@@ -16,7 +16,7 @@ const calls = [
   return {
     job: { upstream, partitionKey, laneId },
     target: upstream,
-    phase,
+    state: { is: phase },
     permit: { isBooked: phase === 'booked' },
   } as ClaimedCall;
 });

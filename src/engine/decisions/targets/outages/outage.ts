@@ -59,7 +59,7 @@ export interface Step {
 }
 
 /**
- * An outage is only *suspected* if the failed jobs themselves are probably at fault (`review`). It then excuses them
+ * An outage is only *suspected* if the failed jobs themselves are probably at fault (`isSuspected`). It then excuses them
  * for this time in total …
  */
 export const maxSuspicionMs = 600_000;
@@ -108,16 +108,27 @@ export function noOutage({ failures, lastJobId, suspectedSinceMs }: Evidence, is
   return { is: failures.length === 0 ? 'up' : 'failing', failures, lastJobId, suspectedSinceMs, isSmall };
 }
 
-/** Whether this failure begins or continues an outage of one level. */
+/** A level pauses if it is down already, or if enough jobs have failed. */
 function judge(level: Level, call: Call, own: Failure, isFollowed: boolean): Step {
-  const isCounted = counts(call, own);
-  const evidence = isCounted ? withFailure(level.outage, call, own) : level.outage;
-  const outage =
-    level.outage.is === 'down' ? { ...level.outage, ...evidence } : noOutage(evidence, level.outage.isSmall);
-  if (isFollowed || !mayBeOutage(outage, call)) return { outage, pauses: false };
-  const areEnough = isCounted && (begins(level.kind, outage.failures, call, own) || fillsRamp(level, outage));
-  const isDown = continues(level, call) || areEnough;
-  return isDown ? review(outage, call) : { outage, pauses: false };
+  const outage = noteFailure(level.outage, call, own);
+  const isDown = continues(level, call) || haveEnoughFailed(level, outage, call, own);
+  if (!isDown || mustNotPause(outage, call, isFollowed)) return { outage, pauses: false };
+  if (isSuspected(outage, call)) return pauseOnSuspicion(outage, call);
+  return { outage: { ...outage, suspectedSinceMs: undefined }, pauses: true };
+}
+
+function noteFailure(before: Outage, call: Call, own: Failure): Outage {
+  const evidence = counts(call, own) ? withFailure(before, call, own) : before;
+  return before.is === 'down' ? { ...before, ...evidence } : noOutage(evidence, before.isSmall);
+}
+
+function haveEnoughFailed(level: Level, outage: Outage, call: Call, own: Failure): boolean {
+  return counts(call, own) && (begins(level.kind, outage.failures, call, own) || fillsRamp(level, outage));
+}
+
+/** The cases in which failures pause nothing, however many they are. */
+function mustNotPause(outage: Outage, call: Call, isFollowed: boolean): boolean {
+  return isFollowed || hasLastedTooLong(outage, call) || isOnlyOneFifoLane(outage, call);
 }
 
 /**
@@ -152,25 +163,27 @@ function hasLastedTooLong(outage: Outage, { nowMs, row }: Call): boolean {
  * In a FIFO queue, the jobs of a lane run one at a time, so two faulty jobs could block the rest for `max_s`. There, a
  * 500 or a timeout is an outage only if another lane has a failure too.
  */
-function mayBeOutage(outage: Outage, call: Call): boolean {
-  if (hasLastedTooLong(outage, call)) return false;
-  if (!call.lane.isFifo || isUnavailable(refusalOf(call))) return true;
-  return outage.failures.some(({ laneId }) => laneId !== call.laneId);
+function isOnlyOneFifoLane({ failures }: Outage, call: Call): boolean {
+  if (!call.lane.isFifo || isUnavailable(refusalOf(call))) return false;
+  return failures.every(({ laneId }) => laneId === call.laneId);
 }
 
 /**
- * Suppose that the last three jobs of a batch always get a 500, after all others have succeeded. No success follows them, so they
- * look like an outage, but it is only *suspected*. After ten minutes, it expires, and they spend their attempts.
+ * Suppose that the last three jobs of a batch always get a 500, after all others have succeeded. No success follows
+ * them, so they look like an outage, but they are probably at fault themselves.
  */
-function review(outage: Outage, { nowMs, row, lane }: Call): Step {
+function isSuspected({ failures }: Outage, { row }: Call): boolean {
   // The failures whose jobs are not surely to blame.
-  const witnesses = witnessesOf(outage.failures);
-  const isSuspected = witnesses.length < row.outage!.failures && witnesses.every(({ blame }) => blame === 'likely');
-  if (!isSuspected) return { outage: { ...outage, suspectedSinceMs: undefined }, pauses: true };
+  const witnesses = witnessesOf(failures);
+  return witnesses.length < row.outage!.failures && witnesses.every(({ blame }) => blame === 'likely');
+}
+
+/** A suspected outage pauses its level too. But it expires after ten minutes, and its jobs then spend their attempts. */
+function pauseOnSuspicion(outage: Outage, { nowMs, lane }: Call): Step {
   const areAllNew = outage.failures.every(({ firstMs }) => firstMs > (outage.suspectedSinceMs ?? 0));
   const suspected = { ...outage, suspectedSinceMs: areAllNew ? nowMs : outage.suspectedSinceMs! };
   // A job that was never called can still show whether the API works.
-  const mayGetProof = witnesses.length > 0 && lane.hasUncalled;
+  const mayGetProof = witnessesOf(outage.failures).length > 0 && lane.hasUncalled;
   if (nowMs < suspected.suspectedSinceMs + maxSuspicionMs || mayGetProof) return { outage: suspected, pauses: true };
   return { outage: noOutage(suspected, outage.isSmall), pauses: false, hasExpired: true };
 }

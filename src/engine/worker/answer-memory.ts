@@ -1,6 +1,6 @@
 /**
  * Limits the memory for the responses that a worker is reading, so that one API's large responses cannot block the
- * others. The memory is shared among *targets*: upstreams, or single accounts of an upstream.
+ * others. The memory is shared among targets.
  *
  * Responses may use three quarters of the process's memory budget, such as 180 of 240 MB. A target is *full* when it
  * has two thirds of what the other targets leave. So a lone target gets 120 MB, and the next one gets 40 of the other

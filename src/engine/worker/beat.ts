@@ -2,7 +2,7 @@
  * Decides how far ahead a worker claims jobs that wait for a rate limit. Pure.
  *
  * At 200 evenly spaced calls a second, one claim for each call would be expensive. So workers claim on a common *beat*,
- * every 100 ms, and the claim *books* a start time for each job (sql/windows/beat.sql). It books until a *lead* of at
+ * every 100 ms, and the claim books a start time for each job (sql/windows/beat.sql). It books until a *lead* of at
  * least 80 ms after the next beat, so that a late claim leaves no gap. For example, a claim at 205 ms books the starts
  * before 380 ms. `chooseBeat` picks both times. `tickAfter` notes whether the last claim was on a beat and got jobs,
  * from which `next-wake-up.ts` times the next one.

@@ -1,7 +1,7 @@
 /**
- * The loop in which a worker takes jobs from the database (*claims* them), one statement at a time.
+ * The loop in which a worker claims jobs, one statement at a time.
  *
- * It does not poll at a fixed rate. It claims when a call has ended and so freed one of the worker's *slots*
+ * It does not poll at a fixed rate. It claims when a call has ended and so freed one of the worker's slots
  * (`slotFreed`), after a notification of new jobs (`wake`), and at the time that the last claim has named: for example
  * in 200 ms, when a rate limit has room again. If a notification is lost, `duty-loop.ts` finds the jobs and calls
  * `poll`.
@@ -66,8 +66,8 @@ export class ClaimLoop {
   #hasFreedSlot = false;
   #willCheckSlots = false;
   /**
-   * Free slots that the last claim did not use although jobs wait. One queue at one upstream (a *group*) may not take
-   * all slots, so these are kept for other groups.
+   * Free slots that the last claim did not use although jobs wait. One group may not take all slots, so these are kept
+   * for other groups.
    */
   #keptSlots = 0;
   /** Only for calls that wait for a rate limit: workers then claim every 100 ms. The state of that rhythm (beat.ts). */

@@ -3,9 +3,9 @@
  * takes and frees their slots and memory. A call usually comes in by `add`, gets a slot, is made by `run`, and leaves
  * by `remove`, before its outcome is written to the database.
  *
- * The exception is a call that is *unsafe* to repeat, such as a POST without an idempotency key. After a crash, a
- * person must find out whether it took effect. So it keeps its slot until its outcome is written (`keepUntilWritten`,
- * then `written`), and a crash of a worker with 32 slots leaves at most 32 such jobs.
+ * The exception is a call that is unsafe to repeat, such as a POST without an idempotency key. After a crash, a person
+ * must find out whether it took effect. So it keeps its slot until its outcome is written (`keepUntilWritten`, then
+ * `written`), and a crash of a worker with 32 slots leaves at most 32 such jobs.
  */
 import type { Clock } from '../../system/clock.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';

@@ -5,9 +5,8 @@
  * more jobs once it has that outcome, but the other 19 are here already. This class *recalls* them: calls that have not
  * left return to the queue. It does the same for a claim that is still in progress.
  *
- * After a 429, such a *closure* covers a *target*: an upstream or one of its accounts. After a 401, it covers one
- * lane. The worker has either `read` the closure in a response, or `heard` it in a notification. A heard one recalls
- * only *booked* calls, which wait for a start time that their claim has set.
+ * After a 429, such a *closure* covers a target. After a 401, it covers one lane. The worker has either `read` the
+ * closure in a response, or `heard` it in a notification. A heard one recalls only booked calls.
  */
 
 import type { Recall } from '../../db/notices.ts';

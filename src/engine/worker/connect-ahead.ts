@@ -6,7 +6,7 @@
  * `run` asks the database which calls come next (`#ask`), and has *spare* connections opened for them
  * (`spare-connections.ts`). It asks only while recent calls of an upstream need handshakes of 15 ms or more. If the
  * calls are evenly spaced, the database then reserves them for this worker (sql/claim/next-calls.sql). The worker must
- * still lease each job as usual, with a *claim*.
+ * still lease each job as usual, with a claim.
  *
  * The worker tells this class what happens through `called`, `claimed` and `during`.
  */
@@ -35,8 +35,8 @@ const earlyMs = 3 * stepMs;
 /** The longest pause, because an ended call or a changed rate limit can let calls start earlier than expected. */
 const maxPauseMs = 250;
 /**
- * A *route*, which is one destination with its own connections, is forgotten this long after its last call. If calls
- * are further apart, a handshake takes about a hundredth of the rate limit's period or less, and hardly matters.
+ * A route is forgotten this long after its last call. If calls are further apart, a handshake takes about a hundredth
+ * of the rate limit's period or less, and hardly matters.
  */
 const forgetMs = 30_000;
 /** For evenly spaced calls, their gap is added to `forgetMs`, up to this much. No rate limit sets a longer gap. */

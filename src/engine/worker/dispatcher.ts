@@ -1,6 +1,5 @@
 /**
- * Prepares each claim of a worker, and turns its result into calls. A *claim* is the statement that leases jobs to the
- * worker.
+ * Prepares each claim of a worker, and turns its result into calls.
  *
  * `request` says what the worker can take: for example 12 jobs, because 20 of its 32 slots are in use. `dispatch` gives
  * each claimed job a `Permit`, which says when its call may leave, and passes it to `claimed-calls.ts` to run. If the
@@ -75,9 +74,7 @@ export class Dispatcher {
   readonly #lastWrites = new LastWrites();
   readonly #missed = new MissedPermits();
   #claimMemory: ClaimMemory = {};
-  /**
-   * The upstreams or accounts (*targets*) that the last claim left out, because their responses use too much memory.
-   */
+  /** The targets that the last claim left out, because their responses use too much memory. */
   #fullTargets: readonly string[] = [];
   #shortUntilMs = -Infinity;
   #isClosed = false;
@@ -167,8 +164,8 @@ export class Dispatcher {
     const nowMs = clock.monotonicMs();
     this.#missed.claimed(claim.jobs, bytes, nowMs - claim.startedAtMs, nowMs);
     if (this.#isClosed || claim.jobs.length === 0) return;
-    // Start the others. Some first wait in the worker, for a start time (*booked*) or for a slot (*prefetched*). For
-    // those, the database tracks whether the call may have begun, which matters if the worker crashes.
+    // Start the others. Booked and prefetched jobs first wait in the worker. For those, the database tracks whether the
+    // call may have begun, which matters if the worker crashes.
     jobRunner.markBooked(admitted);
     calls.add(admitted);
     if (claim.prefetchId !== null) void jobRunner.releasePrefetched(claim.prefetchId, admitted);
@@ -185,8 +182,8 @@ export class Dispatcher {
   }
 
   /**
-   * The worker's lease has expired. Ends the calls of jobs that other workers may have taken over. A `live` call, a
-   * request at the gateway, goes on, because no other worker repeats it.
+   * The worker's lease has expired. Ends the calls of jobs that other workers may have taken over. A live call goes on,
+   * because no other worker repeats it.
    * @param leased the jobs that the worker still has, each with the number of its lease (`epoch`). null counts as none
    */
   abortLostCalls(leased: ReadonlyMap<string, number> | null): void {
@@ -253,8 +250,8 @@ export class Dispatcher {
     const calls = claim.jobs.map((job): ClaimedCall => {
       const upstream = upstreamOf(job);
       const target = targetOf(job, claim.partitioned);
-      // A call that misses its permit makes the next permits longer, unless its job was claimed ahead (*prefetched*).
-      // Such a job is late only because it has waited for a slot.
+      // A call that misses its permit makes the next permits longer, unless its job was prefetched. Such a job is late
+      // only because it has waited for a slot.
       const permit = new Permit(job, admission, target, job.prefetched ? undefined : this.#noteCheck.bind(this, job));
       const unlimitedMs = job.isFollower ? followerWaitMs : meter.unlimitedMs(job.groupId);
       return {

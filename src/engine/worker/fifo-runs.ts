@@ -1,6 +1,6 @@
 /**
- * Takes a worker through a *run*: several jobs of one FIFO lane that one claim has leased
- * (sql/claim/4-visit/fifo-run.sql). The first job starts at once, and its *followers* wait in `claimed-calls.ts`.
+ * Takes a worker through a run of a FIFO lane (sql/claim/4-visit/fifo-run.sql). The first job starts at once, and its
+ * followers wait in `claimed-calls.ts`.
  *
  * Suppose that a run has the jobs A, B and C. A succeeds, so one small write notes that success and releases B. B gets
  * a 500, so the run ends: one settle stores the outcomes of A and B, and returns C unspent. The run also ends if the

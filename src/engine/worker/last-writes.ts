@@ -1,5 +1,5 @@
 /**
- * Remembers when this worker last sent an evenly spaced call to each *target* (an upstream, or one of its accounts).
+ * Remembers when this worker last sent an evenly spaced call to each target.
  *
  * Suppose that calls are due every 100 ms, and one leaves 30 ms late. If the next one left on time, the API would see a
  * gap of only 70 ms, and might refuse it. So `permit.ts` counts the gap from the real write to the socket, which this

@@ -1,9 +1,9 @@
 /**
- * Runs a *live call* once the rate limits have admitted it. A live call is a request that waits at Sluice's gateway.
+ * Runs a live call once the rate limits have admitted it.
  *
- * A claim returns the call's entry in the queue (its *ticket*) as if it were a job, but without a request.
- * `live/tickets.ts` has the request, and makes the call. This class supplies the permit that says when the call may
- * leave, and passes the outcome on to be written. `job-runner.ts` does the same for jobs.
+ * A claim returns the call's ticket as if it were a job, but without a request. `live/tickets.ts` has the request, and
+ * makes the call. This class supplies the permit that says when the call may leave, and passes the outcome on to be
+ * written. `job-runner.ts` does the same for jobs.
  */
 import type { Tickets } from '../io/live/tickets.ts';
 import type { ClaimedCall } from './claimed-calls.ts';

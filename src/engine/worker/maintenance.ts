@@ -1,5 +1,5 @@
 /**
- * The background tasks (*duties*) with which a worker keeps the database in order:
+ * The duties with which a worker keeps the database in order:
  * - It takes back the jobs of workers that have died.
  * - It wakes *stalled* jobs, which wait although they could start.
  * - It deletes idle rows (sweep-duty.ts).
@@ -93,7 +93,7 @@ export async function reap({
   const orphans = await findOrphanedJobs(database, maxOrphans);
   const upstreams = new KnownUpstreams({ mayIgnoreKeys }).read(orphans.map(({ stored }) => stored));
   const byWorker = new Map<string, SettleRow[]>();
-  // The jobs of one bulk call (a *pack*) share one outcome.
+  // The jobs of one pack share one outcome.
   for (const jobs of Map.groupBy(orphans, (job) => job.inPack?.id ?? job.jobId).values()) {
     const { workerId, upstream } = jobs[0]!;
     const rows = byWorker.getOrInsert(workerId, []);

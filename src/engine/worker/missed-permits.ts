@@ -1,5 +1,5 @@
 /**
- * Adapts the next claims after a call has missed its *permit*: the short time in which a rate limit lets it leave.
+ * Adapts the next claims after a call has missed its permit.
  *
  * Suppose that a permit lasts 40 ms, but the call needs 100 ms to connect. The call is not sent, and its job returns
  * without spending an attempt. So it could miss for ever, unless the next try differs:
@@ -7,8 +7,8 @@
  *   Longer permits let a token bucket send larger bursts, so a bucket gets them only after a second miss in a row.
  * - If the claim grants less than that, and large bodies use up the permit, the next claims take fewer bytes.
  *
- * The worker remembers the 150 ms for the job's lane and *group* (a queue at an upstream). Such an entry is a *trace*.
- * It ends when calls of that lane or group are quick again.
+ * The worker remembers the 150 ms for the job's lane and group. Such an entry is a *trace*. It ends when calls of that
+ * lane or group are quick again.
  */
 import type { LongerPermits, PermitsById } from '../io/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';

@@ -1,9 +1,9 @@
 /**
  * Decides how many jobs a worker asks the database for in its next claim. Pure.
  *
- * A worker with 12 free slots asks for 12 jobs. If the calls of a *group* (a queue at an upstream) are fast, it
- * also *prefetches* jobs, which wait in the worker for a slot. It asks for no job while it lacks memory. It makes no
- * claim at all while 1,024 outcomes are not written. *Tickets* are requests that wait at the gateway, and need no slot.
+ * A worker with 12 free slots asks for 12 jobs. If the calls of a group are fast, it also prefetches jobs, which wait
+ * in the worker for a slot. It asks for no job while it lacks memory. It makes no claim at all while 1,024 outcomes are
+ * not written. Tickets need no slot.
  */
 import type { ClaimRequest, GroupSlots } from '../io/claim/claim-jobs.ts';
 import { maxPrefetched } from './prefetch-meter.ts';

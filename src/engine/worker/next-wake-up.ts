@@ -4,8 +4,7 @@
  *
  * If jobs are left and the worker has room, it claims again at once. If another worker had locked the rows, it waits
  * about 2 ms. If a rate limit has room again in 200 ms and a round trip takes 10 ms, it waits 190 ms. If no job waits
- * for a time, it sleeps for `pollMs`. A *beat* is a time at which all workers claim the next calls under a limit
- * (`beat.ts`).
+ * for a time, it sleeps for `pollMs`. `beat.ts` explains the beats.
  */
 import type { Claim, ClaimRequest } from '../io/claim/claim-jobs.ts';
 import type { BeatTick } from './beat.ts';

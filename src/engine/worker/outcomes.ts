@@ -79,8 +79,8 @@ export class Outcomes {
     let row = job.token === undefined ? seen : { ...seen, tokenVersion: job.token.version };
     if (row.permitUnused && permit.hasRunOut) {
       journal.permitsExpired(1);
-      // The call did not leave in the time that its rate limit allowed (its *permit*). The outcome records this miss,
-      // unless the job was claimed in advance (`prefetched`) and only waited too long for a slot.
+      // The call did not leave within its permit. The outcome records this miss, unless the job was prefetched and only
+      // waited too long for a slot.
       if (!job.prefetched) row = asMissed(row);
     }
     journal.callEnded(job, row);

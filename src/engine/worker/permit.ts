@@ -2,9 +2,9 @@
  * Says whether a claimed call may leave now.
  *
  * A rate limit counts a call when its job is claimed. If the call left a second later, it could exceed the limit at the
- * API. So the claim gives it a *permit* for a short time, such as 40 ms, and perhaps a *booked* start time.
- * `untilStart` waits for that start. `maySend` is the last check before the first byte: the permit, the worker's lease
- * and the OAuth token must still be valid. Otherwise, the job returns to its queue and spends no attempt.
+ * API. So the claim gives it a *permit* for a short time, such as 40 ms, and perhaps a booked start time. `untilStart`
+ * waits for that start. `maySend` is the last check before the first byte: the permit, the worker's lease and the OAuth
+ * token must still be valid. Otherwise, the job returns to its queue and spends no attempt.
  *
  * The worker can also withdraw a permit, with `recall` or `abort`. So the permit serves as the call's abort signal too,
  * because an AbortSignal for each call is slow.

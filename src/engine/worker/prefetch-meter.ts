@@ -1,13 +1,12 @@
 /**
- * Computes how many jobs a worker claims ahead (*prefetches*), so that a slot that becomes free need not wait for a
- * claim.
+ * Computes how many jobs a worker prefetches, so that a slot that becomes free need not wait for a claim.
  *
- * Suppose that a claim takes 5 ms, and the calls of a *group* (a queue at an upstream) end at 1,000 a second. With a
- * margin of 15 ms, 20 calls can end before the next claim returns. So at least 20 jobs should wait in the worker. This
- * class measures both speeds (`claimed`, `started`, `ended`), and `prefetchSize` returns the result.
+ * Suppose that a claim takes 5 ms, and the calls of a group end at 1,000 a second. With a margin of 15 ms, 20 calls can
+ * end before the next claim returns. So at least 20 jobs should wait in the worker. This class measures both speeds
+ * (`claimed`, `started`, `ended`), and `prefetchSize` returns the result.
  *
- * The same measurements give some time limits. A claimed call may leave only while its *permit* from the rate limits is
- * valid, and `permitMs` says how long that must be: here 40 ms.
+ * The same measurements give some time limits. A claimed call may leave only while its permit is valid, and `permitMs`
+ * says how long that must be: here 40 ms.
  */
 import type { Clock } from '../../system/clock.ts';
 

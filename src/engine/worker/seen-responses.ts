@@ -1,6 +1,5 @@
 /**
- * Adds to the outcome of a call what this worker has lately seen of the same *target* (an upstream, or one of its
- * accounts).
+ * Adds to the outcome of a call what this worker has lately seen of the same target.
  *
  * For example, a call gets a 503, but another call to that API succeeded 50 ms ago. The API is then probably limiting
  * the rate, and is not down. The database does not record such successes, so the outcome carries `acceptedAgoMs: 50`.

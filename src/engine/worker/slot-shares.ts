@@ -1,11 +1,10 @@
 /**
  * Keeps the slow calls of one account or tenant from taking the worker slots that others at the same upstream need.
  *
- * Suppose that the calls of one account take 10 s, and the calls of another take 50 ms. Each account has its own *lane*
- * (line of jobs), and the slow lane would soon fill all 32 slots. This class measures the calls, and tells each claim
- * the share that slow lanes may use (sql/claim/4-visit/slow-lanes.sql). The slow lanes get at most 24 of the
- * 32 slots, and fewer if the fast lanes need more. The worker reports its jobs with `taken` and `ended`, and each claim
- * reads `describe`.
+ * Suppose that the calls of one account take 10 s, and the calls of another take 50 ms. Each account has its own lane,
+ * and the slow lane would soon fill all 32 slots. This class measures the calls, and tells each claim the share that
+ * slow lanes may use (sql/claim/4-visit/slow-lanes.sql). The slow lanes get at most 24 of the 32 slots, and fewer if
+ * the fast lanes need more. The worker reports its jobs with `taken` and `ended`, and each claim reads `describe`.
  */
 import type { Clock } from '../../system/clock.ts';
 import type { SettleRow } from '../decisions/outcome/settle-row.ts';

@@ -1,13 +1,12 @@
 /**
- * Limits how many calls a worker makes at once: one for each *slot*, 32 by default.
+ * Limits how many calls a worker makes at once: one for each slot, 32 by default.
  *
- * The jobs of one queue at one upstream (a *group*) may use only some of them, such as 28 of the 32. So an API whose
- * calls never end leaves slots to the others. The database sets that number with each *claim*, the query that leases
- * jobs to this worker (sql/claim/4-visit/free-slots.sql).
+ * The jobs of one group may use only some of them, such as 28 of the 32. So an API whose calls never end leaves slots
+ * to the others. The database sets that number with each claim (sql/claim/4-visit/free-slots.sql).
  *
- * Usually a job starts as soon as it is added. But a busy worker also *prefetches* jobs: it claims them before a slot
- * is free, and they wait here for some milliseconds. The database must note that such a call may start, and the caller
- * then calls `release`. A job that waits too long returns to its queue.
+ * Usually a job starts as soon as it is added. But a busy worker also prefetches jobs, and they wait here for some
+ * milliseconds. The database must note that such a call may start, and the caller then calls `release`. A job that
+ * waits too long returns to its queue.
  */
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';

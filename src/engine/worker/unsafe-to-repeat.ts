@@ -19,8 +19,8 @@ export function isUnsafeToRepeat(
   upstream: Upstream,
   leaseSeconds: number,
 ): boolean {
-  // A bulk call for several jobs (a *pack*) always counts as unsafe: after a crash, it can at best be repeated
-  // unchanged. Keeping its slot also limits how many outcomes wait for their write.
+  // A pack always counts as unsafe: after a crash, it can at best be repeated unchanged. Keeping its slot also limits
+  // how many outcomes wait for their write.
   if (job.pack) return true;
   // When a repeat would start after a crash: the call takes its time, the lease expires, and another worker takes the
   // job.

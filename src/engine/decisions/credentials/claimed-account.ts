@@ -5,7 +5,7 @@
  *
  * A job with the partition key `shop-7` gets the account `shop-7`. If that account has credentials, it is also the
  * job's `holder`: the row whose credentials the call uses. Otherwise, the upstream's row is the holder. But an account
- * that an application has created is *isolated*, and never gets the upstream's credentials.
+ * that an application has created never gets the upstream's credentials.
  */
 import { isIsolated } from '../../model/definitions/written-by.ts';
 import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';

@@ -1,5 +1,5 @@
 /**
- * Keeps an upstream's secrets from the accounts that applications create. Such an *isolated* account can have its own
+ * Keeps an upstream's secrets from the accounts that applications create. Such an isolated account can have its own
  * `base_url`. If its calls carried the upstream's `X-Api-Key` header, the application could send that key to its own
  * server.
  *

@@ -1,7 +1,6 @@
 /**
- * Lists which secrets a definition sends to which origins. An *account* holds one customer's address and credentials at
- * an upstream. If it has `"base_url": "https://shop.example/api"` and a header with `${SHOP_KEY}`, it sends the secret
- * `SHOP_KEY` to `https://shop.example`.
+ * Lists which secrets a definition sends to which origins. If it has `"base_url": "https://shop.example/api"` and a
+ * header with `${SHOP_KEY}`, it sends the secret `SHOP_KEY` to `https://shop.example`.
  *
  * `io/accounts/foreign-secrets.ts` uses these lists to refuse a change that would send one upstream's secret to a host
  * which that upstream does not use.

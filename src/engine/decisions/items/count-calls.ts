@@ -1,12 +1,11 @@
 /**
  * Predicts how many calls a list of jobs needs, and what they cost under each rate limit. Estimates and dry runs use
- * the result. The numbers of jobs and calls differ if the upstream has `packs`, which join several jobs into one bulk
- * call, or *pack*. With `"max_items": 100`, 250 small jobs for that endpoint need 3 calls.
+ * the result. The numbers of jobs and calls differ if the upstream has `packs`. With `"max_items": 100`, 250 small jobs
+ * for that endpoint need 3 calls.
  *
- * Jobs share a pack only within a *lane*: the same queue and partition key. The count follows the rules of
- * `fn.fill_pack` in sql/claim/7-take/packs.sql. It assumes that all jobs wait together, and that each call finds its
- * rate limits unused. A claim makes a pack smaller if a limit that counts items has less room, so there can be more
- * calls.
+ * Jobs share a pack only within a lane. The count follows the rules of `fn.fill_pack` in sql/claim/7-take/packs.sql. It
+ * assumes that all jobs wait together, and that each call finds its rate limits unused. A claim makes a pack smaller if
+ * a limit that counts items has less room, so there can be more calls.
  */
 import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';

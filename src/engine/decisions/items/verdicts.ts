@@ -8,9 +8,9 @@
  *   has a job for another request  | conflict     | rejected
  *
  * Only an accepted item creates a job. The state of the key's job does not matter. Requests are the same if their
- * *fingerprints* are: a hash of upstream, method, path, headers and body (`idempotency.ts`). At an upstream with
- * accounts, they must also have the same partition key, which is known as long as the job is stored. Elsewhere, a partition
- * key only decides when a call is sent.
+ * fingerprints are. A fingerprint covers upstream, method, path, headers and body (`idempotency.ts`). At an upstream
+ * with accounts, they must also have the same partition key, which is known as long as the job is stored. Elsewhere, a
+ * partition key only decides when a call is sent.
  */
 import type { JobState, Verdict } from '../../model/jobs/job.ts';
 import type { Placement } from '../../model/jobs/placement.ts';

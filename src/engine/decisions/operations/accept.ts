@@ -1,8 +1,8 @@
 /**
- * Some APIs accept a call, and do or refuse the work later. That work is an *operation*. Suppose that a POST gets a 202
- * with `{"taskUid": 7}`, and the upstream has a `follow` rule for it with `"get": "/tasks/{/taskUid}"`. This file then
- * stores the path `/tasks/7`, and schedules the job's first GET of that path. If the response names no usable address,
- * the job is held for a person.
+ * Some APIs accept a call, and do or refuse the operation later. Suppose that a POST gets a 202 with `{"taskUid": 7}`,
+ * and the upstream has a `follow` rule for it with `"get": "/tasks/{/taskUid}"`. This file then stores the path
+ * `/tasks/7`, and schedules the job's first GET of that path. If the response names no usable address, the job is held
+ * for a person.
  *
  * For the API's health, such a call counts as a success. But the job's outcome stays unknown until one of these GETs
  * decides it (`poll.ts`).

@@ -1,6 +1,6 @@
 /**
- * An API has accepted a call, and does the work later. This file finds the path at which Sluice polls that work, or
- * *operation*. The upstream's `follow` rule has a template for the path in `get`:
+ * An API has accepted a call, and does the work later. This file finds the path at which Sluice polls that operation.
+ * The upstream's `follow` rule has a template for the path in `get`:
  *
  * - `/tasks/{/taskUid}` and the response `{"taskUid": 7}` give `/tasks/7`.
  * - `{header:location}` takes a whole URL from that header. The URL must lie under `base_url`.

@@ -1,5 +1,5 @@
 /**
- * An API has accepted a call with a 202, and Sluice has polled the work, or *operation*. The last poll gets
+ * An API has accepted a call with a 202, and Sluice has polled the operation. The last poll gets
  * `{"status": "failed"}`, which a rule of `follow` reads as the *ending* `fail`. This file decides for the job as if
  * its call had got that ending at once. So `fail` fails the job, and `retry` spends an attempt and sends it again.
  */

@@ -1,7 +1,7 @@
 /**
- * An API has accepted a *pack*, one bulk call for the jobs A, B and C, with a 202. A, the *leader*, polls for all. B is
- * cancelled meanwhile. The last poll reads as the *ending* `success`, and lists three results by position. This file
- * decides for all three jobs as if their call had got that response at once, and returns the decisions for A and C.
+ * An API has accepted a pack of the jobs A, B and C with a 202. A is the leader, and polls for all. B is cancelled
+ * meanwhile. The last poll reads as the ending `success`, and lists three results by position. This file decides for
+ * all three jobs as if their call had got that response at once, and returns the decisions for A and C.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { type ClaimedJob, type ClaimedPack, jobsOfCall } from '../../model/jobs/job.ts';
@@ -41,7 +41,7 @@ function withRulesOfEnding(api: Upstream, { ending }: EndOfOperation): Upstream 
 }
 
 function afterEnding(decision: JobDecision): JobDecision {
-  // A *sealed* pack goes again under the same idempotency key, which would only return the operation that has ended.
+  // A sealed pack goes again under the same idempotency key, which would only return the operation that has ended.
   const inPack = { ...decision.inPack, isSealed: false };
   // The ending explains any error in the response, so Sluice does not report that error as suspect.
   return { ...markNotApplied(delayIfThrottled(decision)), inPack, isExplained: true };

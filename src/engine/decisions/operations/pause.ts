@@ -1,8 +1,7 @@
 /**
- * Decides when Sluice next polls an *operation*: work that an API has accepted, and does later. The pause is a quarter
- * of the operation's age, up to five minutes, so a poll after 40 s is followed by one 10 s later. It is never shorter
- * than `every_s` of the `follow` rule, or than a Retry-After. Once the operation is older than `for_s`, the job is held
- * for a person instead.
+ * Decides when Sluice next polls an operation. The pause is a quarter of the operation's age, up to five minutes, so a
+ * poll after 40 s is followed by one 10 s later. It is never shorter than `every_s` of the `follow` rule, or than a
+ * Retry-After. Once the operation is older than `for_s`, the job is held for a person instead.
  */
 import type { Follow } from '../../model/definitions/follow.ts';
 import { pollPauseMs } from '../outcome/retry-policy.ts';

@@ -1,5 +1,5 @@
 /**
- * An API has accepted a call, and does the work later. Sluice polls that *operation* with a GET such as `/tasks/7`, and
+ * An API has accepted a call, and does the work later. Sluice polls that operation with a GET such as `/tasks/7`, and
  * this file reads each response. If `{"status": "succeeded"}` matches a rule of the upstream's `follow`, the operation
  * has ended (`findEnding`). After `{"status": "processing"}`, a 429 or a 500, the job polls again later (`decidePoll`).
  *
@@ -43,7 +43,7 @@ export function followOf({ get, when }: Pick<Operation, 'get' | 'when'>, { rules
 
 /**
  * Runs before a poll. If the upstream's address or rules have changed so that the operation cannot be polled, the job
- * is *held* for a person. null: the poll may be sent.
+ * is held for a person. null: the poll may be sent.
  */
 export function refusePoll(job: JobAt<'poll'>, upstream: Upstream): Polled | null {
   const { operation } = job;

@@ -2,10 +2,9 @@
  * Decides what a response does to its job. Unless the upstream's rules say otherwise (`meaning.ts`):
  *
  * - A 2xx is a success.
- * - A 429 is a *throttle*: the job goes again after the pause, and spends no attempt.
- * - A 5xx is retried if that is safe. A POST without an idempotency key may have taken effect, so a 500 *holds* the
- *   job: it waits for a person's decision.
- * - A 401 stops the job's *lane*: the waiting jobs of the same tenant, queue, upstream and partition key.
+ * - After a 429, the job goes again after the pause, and spends no attempt.
+ * - A 5xx is retried if that is safe. A POST without an idempotency key may have taken effect, so a 500 holds the job.
+ * - A 401 stops the job's lane.
  * - Most other statuses fail the job.
  *
  * `decideAnswer` is the entry. `decideReading` chooses among the cases, whose functions follow. The result has the

@@ -1,11 +1,10 @@
 /**
  * A `SettleRow` is the worker's report of one ended call: the status, the timing, the response to store, and where the
  * job goes next. After a 500, for example, it says that the job has spent an attempt, and is due again after its
- * backoff. The *settle* is the transaction that writes these rows.
+ * backoff. The settle writes these rows.
  *
  * The worker fills in the row from this call alone. ../targets/controller.ts also sees the other calls, and may still
- * change it: in an outage, that 500 spends no attempt. A *pack*, one bulk call for several jobs, has a nested row for
- * each job.
+ * change it: in an outage, that 500 spends no attempt. A pack has a nested row for each job.
  */
 
 import type { Costs } from '../../model/definitions/costs.ts';
@@ -50,10 +49,7 @@ export interface InPack {
   readonly maxAttempts: number | null;
   /** A second call for this job does no harm. */
   readonly isRepeatable: boolean;
-  /**
-   * A *sealed* pack must go again with the same jobs and the same idempotency key, so that the API recognises the
-   * repeat. `isSealed` is the state after this call, and `wasSealed` the state before it.
-   */
+  /** `isSealed` says whether the pack is sealed after this call, and `wasSealed` whether it was before. */
   readonly isSealed: boolean;
   readonly wasSealed: boolean;
   /** The API has responded, but has not said what it did with this job. */
@@ -74,10 +70,7 @@ interface EndedLease extends Settlement {
   /** Identifies the lease, so that a late report cannot affect a newer lease of the job. */
   readonly epoch: number;
   readonly upstream: string;
-  /**
-   * The job's *lane*: the waiting jobs of its tenant, queue, upstream and partition key. Absent: this outcome must not
-   * affect other calls.
-   */
+  /** The job's lane. Absent: this outcome must not affect other calls. */
   readonly laneId?: number;
   readonly status: number | null;
   /** This and `endedAfterMs` count from just before the worker sent the query that leased the job. */
@@ -113,10 +106,7 @@ interface EndedLease extends Settlement {
    * even if `retry.for_s` would allow more time (`give-up.ts`).
    */
   readonly isBoundByAttempts?: boolean;
-  /**
-   * A *permit* is the room that a call has reserved under its rate limits. This call surely never left, so that room is
-   * given back.
-   */
+  /** The call surely never left, so its room under the rate limits is given back. */
   readonly permitUnused: boolean;
   /** The permit expired before the call could leave, although the job did not have to wait for a free worker slot. */
   readonly missedPermit?: true;

@@ -40,7 +40,7 @@ import {
 const maxCallsWithoutSecret = 20;
 
 /**
- * The entry. In its result, a *held* job waits for a person's decision.
+ * The entry: decides what the end of a call means for its job.
  * @param job as it was claimed: `attemptsUsed`, `throttles` and `firstSentAgeMs` do not include this call
  */
 export function decideSettlement(
@@ -80,8 +80,7 @@ function decideCall(job: SettledJob, upstream: Upstream, result: SettledCall, co
 }
 
 /**
- * A *lookup* searches the API for the record that a call may have created. If the upstream defines one for this job,
- * the job makes it next in two cases:
+ * If the upstream defines a lookup for this job, the job makes it next in two cases:
  * - The job would be held for its unknown outcome, and no rule has asked for that hold.
  * - The job got a 5xx that a gateway may have sent after the API had done the work (`mayBeLost`).
  */
@@ -107,8 +106,8 @@ export function lookFirst<S extends Settlement>(
 }
 
 /**
- * A *callback* is the webhook that reports on a batch. Its receiver may be down or misconfigured for hours, so every
- * failure except a 410 is retried. The receiver recognises repeats by `webhook-id`.
+ * The receiver of a callback may be down or misconfigured for hours, so every failure except a 410 is retried. The
+ * receiver recognises repeats by `webhook-id`.
  */
 function decideCallback(job: SettledJob, upstream: Upstream, result: SettledCall, context: SettleContext): Settlement {
   const receiver = { ...upstream, rules: [], success_statuses: null };

@@ -3,8 +3,8 @@
  * spent (`charge`). After a 200, the job is `done`. After a 500 to a GET, it is `scheduled` for its backoff, and has
  * spent an attempt. After a 429, it is `ready` again, and has spent only a throttle.
  *
- * This file has the types, and the few settlements that many decisions share. The *settle* is the transaction that
- * writes a settlement to the database.
+ * This file has the types, and the few settlements that many decisions share. The settle writes a settlement to the
+ * database.
  */
 import type { ClaimedJob, EndedState, JobRequest, Ledger, NewOperation } from '../../model/jobs/job.ts';
 import type { CallResult, Charge, OutcomeClass } from '../../model/jobs/outcome.ts';
@@ -34,8 +34,8 @@ export type Next =
     }
   | { readonly kind: 'held'; readonly reason: string }
   /**
-   * After a 401, for example, no call of the job's *lane* (its tenant, queue, upstream and partition key) would
-   * succeed. So all these jobs wait. One tries again after `probeSeconds`. Without that field, they wait for a person.
+   * After a 401, for example, no call of the job's lane would succeed. So all these jobs wait. One tries again after
+   * `probeSeconds`. Without that field, they wait for a person.
    */
   | { readonly kind: 'stopped'; readonly probeSeconds?: number };
 
@@ -62,8 +62,8 @@ export interface Throttle {
 }
 
 /**
- * Marks an unusual attempt, so that later decisions recognise it. Most attempts have no code. Below, a *gateway* is a
- * proxy in front of the API, and a *pack* is one bulk call for several jobs, whose response lists a result for each.
+ * Marks an unusual attempt, so that later decisions recognise it. Most attempts have no code. Below, "gateway" means a
+ * proxy in front of the API.
  * - `stop_probe`: the call tested whether a stopped lane works again, so its refusal never counts against the job.
  * - `unavailable`: the API has not handled the call. A rule says that it is down, or a 403 that a quota is spent.
  * - `judged_refusal`: the stored response was judged again, and counts as a refusal, although the job stays held.
@@ -131,9 +131,7 @@ export interface Settlement {
    * it never counts as the refusal of a rate limiter, which would repeat the call for a day (quotas/refusal.ts).
    */
   readonly isNoRefusal?: boolean;
-  /**
-   * The API only replays a stored error for this idempotency key, so repeats are useless. The API itself is well.
-   */
+  /** The API only replays a stored error for this idempotency key, so repeats are useless. The API itself is well. */
   readonly isFutile?: boolean;
   /** A rule or `--expect` wants a person to look. */
   readonly isHeldByRule?: boolean;

@@ -1,10 +1,10 @@
 /**
- * A worker leases a job for one *step*, which is one kind of request. This file has the result that each step reports
- * beside its `Settlement`. A step whose request has not left has no verdict.
+ * A worker leases a job for one step. This file has the result that each step reports beside its `Settlement`. A step
+ * whose request has not left has no verdict.
  *
  * - `call`, `pack` and `live` send the user's request: alone, in a bulk call, or for a caller that waits.
  * - `lookup` searches the API for the record of a call whose response was lost. Its verdict is `absent`, for example.
- * - `poll` asks whether work that the API has accepted is done. A lookup and a poll are *questions* about the job.
+ * - `poll` asks whether work that the API has accepted is done.
  * - `probe` tests with a GET whether an API that was down is back.
  */
 import type { Step } from '../../model/jobs/job.ts';

@@ -1,7 +1,7 @@
 /**
- * Sluice usually joins the jobs for a bulk endpoint into one call, a *pack*. But some go alone, as in a FIFO queue. The
- * endpoint still reports a refused record inside a 200: `{"results": [], "errors": [{"id": "b"}]}`. So this file reads
- * the lists that the upstream's `packs` names in `results` for such a single job too. Here, the job `b` fails. Pure.
+ * Sluice usually joins the jobs for a bulk endpoint into a pack. But some go alone, as in a FIFO queue. The endpoint
+ * still reports a refused record inside a 200: `{"results": [], "errors": [{"id": "b"}]}`. So this file reads the lists
+ * that the upstream's `packs` names in `results` for such a single job too. Here, the job `b` fails. Pure.
  *
  * Invariant: the lists can only take a success away. If they do not refuse the job, its response is judged as any
  * other.

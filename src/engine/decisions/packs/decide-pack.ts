@@ -1,11 +1,10 @@
 /**
- * A *pack* is one bulk call for several jobs. This file decides what its end means for each job, and for the call as a
- * whole. Suppose that a pack of three jobs gets a 200 with two elements in `results` and one in `errors`. Each job goes
- * through the usual decision (`outcome/settle.ts`) with its own element, so two succeed and one fails. A job without an
- * element, as after a 400 or a timeout, is decided by the whole response (`table.ts`). Pure.
+ * Decides what the end of a pack means for each job, and for the call as a whole. Suppose that a pack of three jobs
+ * gets a 200 with two elements in `results` and one in `errors`. Each job goes through the usual decision
+ * (`outcome/settle.ts`) with its own element, so two succeed and one fails. A job without an element, as after a 400 or
+ * a timeout, is decided by the whole response (`table.ts`). Pure.
  *
- * A job is *repeatable* if a second call does no harm. A pack is *sealed* if it must go again with the same bytes and
- * the same idempotency key, so that the API recognises the repeat.
+ * A job is *repeatable* if a second call does no harm.
  *
  * Invariant: after a call that may have applied it, a job that is not repeatable has ended, stays in a sealed pack, is
  * held for a person, or searches the API for its record.

@@ -1,7 +1,6 @@
 /**
- * A *pack* is one bulk call for several jobs, and its response has an element for each, such as
- * `{"id": "b", "message": "no value"}`. This file wraps one element as a response of its own, so that the code for
- * ordinary calls can judge and store it.
+ * The response to a pack has an element for each job, such as `{"id": "b", "message": "no value"}`. This file wraps one
+ * element as a response of its own, so that the code for ordinary calls can judge and store it.
  *
  * A job without an element stores the start of the whole response instead. In a pack of 100, that is about 10 kB for
  * each job. Pure.

@@ -1,6 +1,6 @@
 /**
- * A *pack* is one bulk call for several jobs. The worker reports its outcome as one row, so that a 429 for 100 jobs
- * counts as one throttle. The outcomes of the jobs are nested in that row, as `jobRows`.
+ * The worker reports the outcome of a pack as one row, so that a 429 for 100 jobs counts as one throttle. The outcomes
+ * of the jobs are nested in that row, as `jobRows`.
  *
  * A later decision can change the row, for example because an outage gives the attempt back. `amend` then changes each
  * job's row too. At the end, `jobRowsOf` returns the rows to write, one for each job. `halved` and `asSplit` send a job
@@ -22,7 +22,7 @@ export function amend(call: { row: SettleRow }, change: (row: SettleRow) => Sett
 
 /**
  * Whether the call was a pack that can go again in halves. It must have several jobs without results of their own. It
- * must not be *sealed*, which means that it has to go again unchanged under its idempotency key.
+ * must not be sealed.
  */
 export function canHalve({ jobRows }: SettleRow): boolean {
   return (

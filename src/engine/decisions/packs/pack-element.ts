@@ -1,8 +1,8 @@
 /**
- * Finds out whether a job can join a *pack*, which is one bulk call for several jobs. An entry of the upstream's
- * `packs` describes a bulk endpoint: `{"method": "POST", "path": "/bulk", "items": "/records", "key": "/id"}`. A POST
- * to `/bulk` with the body `{"records": [{"id": "a"}]}` matches that entry. Its *element* is `{"id": "a"}`, and its key
- * is `a`. A body with two records has no such element, and goes alone.
+ * Finds out whether a job can join a pack. An entry of the upstream's `packs` describes a bulk endpoint: `{"method":
+ * "POST", "path": "/bulk", "items": "/records", "key": "/id"}`. A POST to `/bulk` with the body `{"records": [{"id":
+ * "a"}]}` matches that entry. Its *element* is `{"id": "a"}`, and its key is `a`. A body with two records has no such
+ * element, and goes alone.
  *
  * `fn.pack_entry_of` and `fn.pack_element_of` in sql/jobs/pack-entries.sql decide the same when a worker claims jobs.
  */

@@ -1,8 +1,8 @@
 /**
- * A *pack* is one bulk call for several jobs. This file finds each job's own result in the response. Suppose that the
- * pack has the records `a`, `b` and `c`, and gets `{"results": [{"id": "a"}], "errors": [{"id": "b"}]}`. The upstream's
- * entry of `packs` says what each list means. So `a` gets its element with `success`, and `b` with `fail`. No list
- * names `c`, so its outcome is unknown (`doubt`), unless the entry has `"unlisted": "success"`. Pure.
+ * Finds each job's own result in the response to a pack. Suppose that the pack has the records `a`, `b` and `c`, and
+ * gets `{"results": [{"id": "a"}], "errors": [{"id": "b"}]}`. The upstream's entry of `packs` says what each list
+ * means. So `a` gets its element with `success`, and `b` with `fail`. No list names `c`, so its outcome is unknown
+ * (`doubt`), unless the entry has `"unlisted": "success"`. Pure.
  *
  * Invariant: a job gets an element only if that element names it, by its key, its index or its position.
  */

@@ -1,12 +1,11 @@
 /**
- * A *pack* is one bulk call for several jobs. This file decides the `Fate` of a job that has no result of its own in
- * the response. What is true of the call need not be true of each job. If 100 creates get a 409 because one record
- * exists, the API may have stored the other 99. So these jobs are in doubt, and do not simply fail. If they are
- * *repeatable*, so that a second call does no harm, they *split*: they go again in packs of half the size. A 413 splits
- * them too, and a 429 means for each job what it means for the call.
+ * Decides the `Fate` of a job that has no result of its own in the response to its pack. What is true of the call need
+ * not be true of each job. If 100 creates get a 409 because one record exists, the API may have stored the other 99. So
+ * these jobs are in doubt, and do not simply fail. If they are repeatable, they go again in packs of half the size. A
+ * 413 splits them too, and a 429 means for each job what it means for the call.
  *
- * A *sealed* pack has had a call with an unknown outcome, and must go again unchanged under its key. The worker, the
- * advice, and a new judgement of stored responses all use this file. docs/reference/packs.md lists the common cases.
+ * The worker, the advice, and a new judgement of stored responses all use this file. docs/reference/packs.md lists the
+ * common cases.
  */
 import type { Meaning } from '../../model/definitions/rule.ts';
 import { effectOfError } from '../outcome/doubts/effect.ts';

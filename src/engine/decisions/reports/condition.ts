@@ -1,8 +1,8 @@
 /**
  * Computes the field `condition` of an upstream, a rate limit or a batch: one state, one sentence, and when it ends.
- * The input is the *obstacles*, which are all reasons why calls do not start. Suppose that a batch's upstream waits
- * after a 429, and its daily limit is used up too. The gravest obstacle decides, by the order of `conditionStates`. So
- * the batch is `cooling` and not `exhausted`, and its `cause` names the 429 (`cause.ts`).
+ * The input is the obstacles. Suppose that a batch's upstream waits after a 429, and its daily limit is used up too.
+ * The gravest obstacle decides, by the order of `conditionStates`. So the batch is `cooling` and not `exhausted`, and
+ * its `cause` names the 429 (`cause.ts`).
  *
  * Without an obstacle, the counts of a batch's jobs decide, such as `processing` or `completed_with_failures`. Pure.
  *

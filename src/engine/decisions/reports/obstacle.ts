@@ -3,8 +3,8 @@
  * it is `{"is": "cooldown", "kind": "upstream", "name": "crm", "status": 429, "until": "…"}`. Others are a pause by an
  * operator, a full rate limit, or a lack of workers. `traits.ts` classifies them, and `cause.ts` words them.
  *
- * Each obstacle has the fields of `Common`, and those that `Details` lists under its `is`. A *lane* is the waiting jobs
- * of one tenant, queue, upstream and account. Times are texts, as PostgreSQL writes them into JSON.
+ * Each obstacle has the fields of `Common`, and those that `Details` lists under its `is`. Times are texts, as
+ * PostgreSQL writes them into JSON.
  */
 import type { PaceRate } from '../../model/windows/pace-in-force.ts';
 import type { PlainRefusal } from './stated-limit.ts';
@@ -70,7 +70,6 @@ interface Refusal {
   readonly room: number;
 }
 
-/** A *pace* is a rate to which Sluice slows the calls, usually after the API has refused some. */
 interface Paced extends PaceRate {
   /** Jobs are due or running. */
   readonly busy: boolean;

@@ -1,8 +1,8 @@
 /**
- * Computes three fields of Sluice's API from the *obstacles*, which are all reasons why calls do not start:
+ * Computes three fields of Sluice's API from the obstacles:
  *
  * - `state` of an upstream, such as `cooling` after a 429.
- * - `state` of a rate limit's counter (its *window*), such as `exhausted`.
+ * - `state` of a window, such as `exhausted`.
  * - `held_by` of a batch: the response, such as a 401, that has stopped its jobs.
  *
  * The gravest obstacle decides. These fields have fewer values than `condition` (`condition.ts`). An outage, for
@@ -49,9 +49,9 @@ export function windowState(
 }
 
 /**
- * The *cooldown*, a pause such as that after a 429, that a rate limit shows. The limit can have its own. It is also
- * paused while all of its upstreams are. If its two upstreams wait until 10:01 and 10:05, that lasts until 10:01. If
- * the limit's own cooldown lasts until 10:03, this returns that one, because it ends later.
+ * The cooldown that a rate limit shows. The limit can have its own. It is also paused while all of its upstreams are.
+ * If its two upstreams wait until 10:01 and 10:05, that lasts until 10:01. If the limit's own cooldown lasts until
+ * 10:03, this returns that one, because it ends later.
  */
 export function windowCooldown(
   obstacles: readonly Obstacle[],

@@ -2,9 +2,8 @@
  * Builds the HTTP request of a job, or of a bulk call for several jobs. It encodes the body, and adds Sluice's own
  * headers, such as the idempotency key and `Sluice-Job-Id`.
  *
- * The second builder is for a *live call*, which Sluice passes on like a proxy while its caller waits. That request
- * keeps the caller's bytes, and gets none of these headers. Both builders end in `finishRequest`, which applies the
- * credentials.
+ * The second builder is for a live call. That request keeps the caller's bytes, and gets none of these headers. Both
+ * builders end in `finishRequest`, which applies the credentials.
  */
 
 import { defaultTenant } from '../../../system/access.ts';

@@ -8,8 +8,7 @@
  *
  * Invariants:
  * - An item cannot replace a header or the credentials of its upstream or account.
- * - A *live call*, which Sluice passes on while its caller waits, can replace only an upstream's header without a
- *   secret.
+ * - A live call can replace only an upstream's header without a secret.
  */
 
 import { hasCredential, isWord } from '../../../system/request/credential-header.ts';

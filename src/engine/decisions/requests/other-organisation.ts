@@ -1,8 +1,8 @@
 /**
- * Refuses a *live call*, which Sluice passes on like a proxy, if its caller means another organisation than Sluice
- * would use. Suppose that the caller sends `Stripe-Account: acct_1`, but its account in Sluice has
- * `Stripe-Account: acct_2`. If Sluice replaced the header, as it does for a credential, the caller's data would go to
- * the wrong organisation. So the call is not sent, and the error names the header.
+ * Refuses a live call if its caller means another organisation than Sluice would use. Suppose that the caller sends
+ * `Stripe-Account: acct_1`, but its account in Sluice has `Stripe-Account: acct_2`. If Sluice replaced the header, as
+ * it does for a credential, the caller's data would go to the wrong organisation. So the call is not sent, and the
+ * error names the header.
  */
 import { selectsOrganisation } from '../../../system/request/organisation-header.ts';
 import type { NotSent } from '../credentials/fill-secrets.ts';

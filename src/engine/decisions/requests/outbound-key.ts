@@ -1,7 +1,7 @@
 /**
  * Computes the *outbound key*: the idempotency key that Sluice sends to an API, so that the API recognises a repeat.
  * For the default tenant, the item's key `order-17` goes out as it is. Another tenant may use `order-17` too, so its
- * key becomes `sluice-` and a hash of tenant and key. A *pack*, one bulk call for several jobs, has a key of its own.
+ * key becomes `sluice-` and a hash of tenant and key. A pack has a key of its own.
  *
  * Invariant: every attempt of a job or a pack has the same key, and no two tenants share one.
  */

@@ -1,9 +1,9 @@
 /**
  * Builds a GET that Sluice sends in place of a job's own call. There are three kinds:
  *
- * - A *lookup*, such as `/orders?reference=A-17`, searches for the record of a call whose response was lost.
- * - A *poll*, such as `/tasks/7`, asks whether work that the API has accepted is done.
- * - A *probe*, such as `/health`, tests whether an API that was down is back.
+ * - A lookup, such as `/orders?reference=A-17`, searches for the record of a call whose response was lost.
+ * - A poll, such as `/tasks/7`, asks whether work that the API has accepted is done.
+ * - A probe, such as `/health`, tests whether an API that was down is back.
  *
  * The GET has the job's address, credentials and headers, apart from headers such as `Content-Type` that describe the
  * job's own call. It obeys the same rate limits and pauses as that call.

@@ -3,10 +3,10 @@
  * succeeds, and A gets a 500 again. The API works, so A is *to blame*, and its failure is no sign of an outage. A 429
  * needs more evidence (`isOwnThrottle`), and `stop.ts` has the rule for a 401.
  *
- * A *refusal* is any such failure, 429 or 401. The evidence is kept in the row of the *target*: the upstream, or one of
- * its accounts or partitions. A healthy target has no row, so no success is stored. Instead, `memory.unproven` has the
- * times of the first and the last refusal that no success has followed yet. A's first 500 sets it, and B's success
- * clears it. So at A's second 500, its first lies outside these times, which shows that a success came in between.
+ * A *refusal* is any such failure, 429 or 401. The evidence is kept in the row of the target. A healthy target has no
+ * row, so no success is stored. Instead, `memory.unproven` has the times of the first and the last refusal that no
+ * success has followed yet. A's first 500 sets it, and B's success clears it. So at A's second 500, its first lies
+ * outside these times, which shows that a success came in between.
  *
  * The first four functions decide the blame, the `note…` functions record the evidence, and the rest classify a call.
  */
@@ -126,7 +126,6 @@ export function refusalKindOf(row: SettleRow): RefusalKind | null {
   // outage. As a throttle, it would let another job go after each wait, and that job would be held too.
   if (throttle !== null) return next.kind === 'held' && outage !== null ? 'failure' : 'throttle';
   if (next.kind === 'stopped' || (outcome === 'rejected' && charge === 'none')) return 'stop';
-  // A *question* is a request that only reads, such as a poll or a search for a record.
   if (questionOf(row)?.reception === 'refused') return 'stop';
   return outage === null ? null : 'failure';
 }

@@ -1,13 +1,12 @@
 /**
  * Decides what ended calls mean for other calls:
- * - A 429 with `Retry-After: 30` (a *throttle*) pauses all calls to its *target* for 30 s. A target is the upstream, or
- *   one of its accounts or partitions.
- * - Ten 502s in a row begin an outage. The jobs that fail in it are *excused*: they get their attempts back.
- * - A 401 stops the *lane*: the waiting jobs of that tenant, queue, upstream and partition key.
+ * - A 429 with `Retry-After: 30` pauses all calls to its target for 30 s.
+ * - Ten 502s in a row begin an outage. The jobs that fail in it get their attempts back.
+ * - A 401 stops the lane.
  *
  * The entry is `react`, a pure function from the stored state (`state.ts`) and the new outcomes to the next state. It
- * calls `reactAtTargets` and `reactInLanes`, which apply the rules in the files beside this one. The transaction that
- * writes the outcomes, the *settle*, stores the result if no other worker has changed the state meanwhile.
+ * calls `reactAtTargets` and `reactInLanes`, which apply the rules in the files beside this one. The settle stores the
+ * result if no other worker has changed the state meanwhile.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { SettleRow } from '../outcome/settle-row.ts';
@@ -45,7 +44,7 @@ export interface Reaction {
   readonly tokens: readonly Token[];
   /** Jobs that get back the attempts that they have spent in an outage. */
   readonly refunds: readonly Failure[];
-  /** Targets whose *pace*, the rate to which Sluice slows their calls, a refusal has begun or lowered. */
+  /** Targets whose pace a refusal has begun or lowered. */
   readonly slowed: readonly Target[];
 }
 
@@ -133,16 +132,14 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
 }
 
 /**
- * Whether this response is evidence that the target works. A *question*, Sluice's own search or poll about a job, is no
- * evidence while calls fail, because an API can answer reads while its writes fail.
+ * Whether this response is evidence that the target works. A question is no evidence while calls fail, because an API
+ * can answer reads while its writes fail.
  */
 function showsHealth(row: SettleRow, target: Target): boolean {
   return !countsAsQuestion(row) || !haveCallsFailed(target.memory.failures);
 }
 
-/**
- * After a pause, the number of calls in flight (the *ramp*) starts at 1. Returns whether this response lets it grow.
- */
+/** After a pause, the ramp starts at 1. Returns whether this response lets it grow. */
 function widensRamp(row: SettleRow, target: Target): boolean {
   // Only for a `live` call, which an application sends through the gateway: it may pass the pause of an outage. It
   // counts only if it has succeeded and the outage has ended.

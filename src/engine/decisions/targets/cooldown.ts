@@ -1,10 +1,11 @@
 /**
- * Honours Retry-After. A *throttle*, such as a 429, closes its *target*: the upstream, or one of its accounts or partitions. The
- * settle stores `until`, and no replica claims a call to that target before then (sql/targets/target-gate.sql). Without Retry-After,
- * a backoff sets the time. A later response can extend this *cooldown*, but only a person can shorten it.
+ * Honours Retry-After. A throttle, such as a 429, closes its target. The settle stores `until`, and no replica claims a
+ * call to that target before then (sql/targets/target-gate.sql). Without Retry-After, a backoff sets the time. A later
+ * response can extend this cooldown, but only a person can shorten it.
  *
- * The throttled job keeps its position, and spends no attempt. After the cooldown, one call probes the API: another job's, if possible.
- * A job is *to blame* if it is throttled again while others succeed. It then waits longer, and closes its target only by a Retry-After.
+ * The throttled job keeps its position, and spends no attempt. After the cooldown, one call probes the API: another
+ * job's, if possible. A job that is throttled again while others succeed is to blame. It then waits longer, and closes
+ * its target only by a Retry-After.
  */
 
 import { backoffAfterJitter, backoffMs } from '../outcome/refusal-backoff.ts';

@@ -1,7 +1,7 @@
 /**
- * Names the phase of a *target* (an upstream, or one of its accounts or partitions) from the columns of its row. After
- * a 429 with `Retry-After: 30`, the target is `cooling` for 30 s. It is then `probing`: one call tests the API. If that
- * call is answered, it is `ramping`: 2, 4, 8 and more calls may be in flight, until it is `open` again.
+ * Names the phase of a target from the columns of its row. After a 429 with `Retry-After: 30`, the target is `cooling`
+ * for 30 s. It is then `probing`: one call tests the API. If that call is answered, it is `ramping`: 2, 4, 8 and more
+ * calls may be in flight, until it is `open` again.
  *
  * A learned rate and a quota from the API's headers are separate bounds, which can apply in any phase.
  * sql/targets/phase.sql has the same rules, and a test compares the two. docs/internals/scheduler.md draws the

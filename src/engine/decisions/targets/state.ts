@@ -4,9 +4,8 @@
  * For a plain 429, read `State`, which is the input, then `Call`, and `Target` down to `at`. The controller returns the
  * changed targets in a `Reaction` (controller.ts).
  *
- * The controller runs in the *settle*, the transaction that writes the outcomes of calls. The settle reads the `State`
- * with `fn.read_state` (sql/settle/target-state.sql), and stores the changes. A call is *admitted* when a worker
- * claims its job.
+ * The controller runs in the settle. The settle reads the `State` with `fn.read_state` (sql/settle/target-state.sql),
+ * and stores the changes.
  *
  * Fields in snake case have the names of their columns (src/db/schema.ts). Times are milliseconds since 1970, by the
  * database's clock.
@@ -16,8 +15,8 @@ import type { Overload } from './overload/overload-rule.ts';
 import type { QuotaWindow } from './quota/quota-window.ts';
 
 /**
- * A *target* is what a 429 or an outage can *close*, so that no call to it starts. Usually it is an upstream, or one of
- * its accounts. It can also be a `host`, the server that several accounts share, or a rate `limit`.
+ * A 429 or an outage can close a target, so that no call to it starts. Usually it is an upstream, or one of its
+ * accounts. It can also be a `host`, the server that several accounts share, or a rate `limit`.
  */
 export interface TargetKey {
   readonly kind: 'upstream' | 'host' | 'limit';
@@ -38,8 +37,8 @@ export interface Target extends TargetKey {
   /** The target is closed until this time, for example because of a Retry-After or an outage. */
   until: number;
   /**
-   * How many calls may be in flight after `until`. It starts with one test call, the *probe*, and doubles as the API
-   * answers. null: no limit.
+   * How many calls may be in flight after `until`. It starts with the probe, and doubles as the API answers. null: no
+   * limit.
    */
   ramp: number | null;
   /**
@@ -153,8 +152,8 @@ interface Wave {
   /** How long the last throttled call took. */
   readonly tookMs: number;
   /**
-   * That call was a bulk call (a *pack*) that can be halved. The probe then takes the same jobs again, instead of
-   * skipping the refused job.
+   * That call was a pack that can be halved. The probe then takes the same jobs again, instead of skipping the refused
+   * job.
    */
   readonly isOfPack?: true;
 }
@@ -196,8 +195,8 @@ export interface QuotaMemory {
 export type Blame = 'sure' | 'likely' | 'none';
 
 /**
- * A record whose calls have failed since the target's last success. All jobs with one ordering key count as one
- * *record*, and `jobId` is the latest of them. Rows from release 1.0.0 lack all optional fields except `blame`.
+ * A record whose calls have failed since the target's last success. `jobId` is the latest job of the record
+ * (outages/evidence.ts). Rows from release 1.0.0 lack all optional fields except `blame`.
  */
 export interface Failure {
   readonly jobId: string;
@@ -276,10 +275,7 @@ export interface Token {
   quietUntilMs: number | null;
 }
 
-/**
- * A *lane* holds the waiting jobs of one tenant, queue, upstream and partition key, such as an account. This is a lane
- * of the settled calls, with the settings of its upstream.
- */
+/** This is a lane of the settled calls, with the settings of its upstream. */
 export interface Lane {
   readonly id: number;
   readonly upstream: string;

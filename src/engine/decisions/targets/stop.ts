@@ -1,13 +1,13 @@
 /**
  * Decides what a 401 means for the other jobs. Suppose that an API key expires in the middle of a batch. Sluice must
- * not fail all the remaining jobs. So it *stops* the *lane*: the waiting jobs of that tenant, queue, upstream and
- * partition key. But one bad record can cause a 401 too, so a stop goes through these states:
+ * not fail all the remaining jobs. So it stops the lane. But one bad record can cause a 401 too, so a stop goes through
+ * these states:
  *
  * - `asking`: two other jobs try, first the next one, and then one from the far end of the lane, because bad records
  *   often stand together. In a FIFO lane, only the first job tries, once. If a try succeeds, the stop ends. Each
  *   refused job then gets one more call, and fails if that is refused too.
- * - `stopped`: the tries were refused too, so the batches of the refused jobs wait. At `probe_at`, one job tries again:
- *   the *probe*. After a plain 401, the first probe comes after a minute. A later job with other headers may also try
+ * - `stopped`: the tries were refused too, so the batches of the refused jobs wait. At `probe_at`, one job tries again
+ *   as the probe. After a plain 401, the first probe comes after a minute. A later job with other headers may also try
  *   once.
  * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old
  *   refusals.
@@ -132,10 +132,9 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
 }
 
 /**
- * Only for a *question*: a request that just asks about a job's earlier call, such as a poll for its result.
- * Credentials can have the right to write but not to read, or the reverse. So a refused question stops no lane and
- * fails no job. It waits by itself, and a probe that is due is left to the next job. If a question succeeds as the
- * probe, the lane becomes `resumed`, and the next call is a try.
+ * Only for a question. Credentials can have the right to write but not to read, or the reverse. So a refused question
+ * stops no lane and fails no job. It waits by itself, and a probe that is due is left to the next job. If a question
+ * succeeds as the probe, the lane becomes `resumed`, and the next call is a try.
  *
  * A refused question does replace an OAuth token. The next token may expire too while the lane waits for its rate
  * limit, so the lane becomes `resumed`, and sends one request at a time. That stop has no suspects, and a successful
@@ -169,8 +168,8 @@ function dropToken(token: Token | null, call: Call, goesQuiet: boolean): void {
 }
 
 /**
- * Only for a *live call*, whose caller waits for the response at Sluice's gateway. It stops no lane. It is repeated
- * once, if it can get another token. Otherwise its caller gets the refusal.
+ * Only for a live call. It stops no lane. It is repeated once, if it can get another token. Otherwise its caller gets
+ * the refusal.
  */
 export function refuseLiveCall(token: Token, call: Call): void {
   const { row, lane, nowMs, firstRefusals } = call;

@@ -33,7 +33,7 @@ export function writeChanges(
 ): string {
   const changes = {
     overwrites,
-    // A *target* is an upstream, or one of its accounts or partitions. A healthy one needs no row.
+    // A healthy target needs no row.
     targets: targets.map(({ before, after }) => ({
       ...after,
       is_healthy: isHealthy(after, nowMs),
@@ -44,7 +44,6 @@ export function writeChanges(
         (before.pace_in_flight === null && after.pace_in_flight !== null) ||
         (before.overload_in_flight === null && after.overload_in_flight !== null),
     })),
-    // A *stop* holds back a line of jobs (a *lane*) after a response such as a 401.
     stops: stops.map(({ lane, stop }) => ({
       ...stop,
       // A new stop gets its time from the database, because other workers go on starting calls until it is stored.

@@ -1,14 +1,13 @@
 /**
  * A 429 usually means that calls come too fast, so all calls to the API pause. This file handles the two other causes:
  *
- * - One job gets a 429 again while others succeed, perhaps because its recipient has a limit of its own. That job is
- *   *to blame* (`blame.ts`). It waits by itself, longer each time, and pauses the others only if the response has a
+ * - One job gets a 429 again while others succeed, perhaps because its recipient has a limit of its own. That job is to
+ *   blame (`blame.ts`). It waits by itself, longer each time, and pauses the others only if the response has a
  *   Retry-After.
- * - A *pack*, one bulk call for several jobs, is throttled even after the pause. The API may count elements, so the
- *   jobs go again in packs of half the size.
+ * - A pack is throttled even after the pause. The API may count elements, so the jobs go again in packs of half the
+ *   size.
  *
- * `cooldown.ts` calls these functions for each throttle. The *target* is the upstream, account or partition that
- * pauses.
+ * `cooldown.ts` calls these functions for each throttle.
  */
 
 import { backoffMs } from '../outcome/refusal-backoff.ts';
@@ -23,8 +22,8 @@ const maxAloneMs = 3_600_000;
 /** After a pause, workers skip the blamed jobs and try others first. The target remembers at most this many. */
 const maxBlamed = 32;
 /**
- * A *probe* is the single call that tests the API after a pause. Without Retry-After, this many probes probably just
- * come too early. The next one comes about four seconds after the first 429.
+ * Without Retry-After, this many probes probably just come too early. The next one comes about four seconds after the
+ * first 429.
  */
 const earlyProbes = 3;
 

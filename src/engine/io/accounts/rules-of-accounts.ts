@@ -70,8 +70,7 @@ function rulesOf(group: LaneGroup, row: AccountRow, tenant: string): LaneGroup {
   const own = hasBodyCredentials === group.hasBodyCredentials ? group : { ...group, hasBodyCredentials };
   if (contentType === null && sizes === null && !isIsolated(row)) return own;
   const limits = group.limits.map((limit) => ({ ...limit, ...sizes?.[limit.name] }));
-  // An account is *isolated* if an application has written it. It inherits neither the credentials nor the content
-  // type of the upstream.
+  // An isolated account inherits neither the credentials nor the content type of the upstream.
   return { ...own, contentType: contentType ?? (isIsolated(row) ? null : group.contentType), limits };
 }
 

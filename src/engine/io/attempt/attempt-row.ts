@@ -109,7 +109,7 @@ export function responseToStore(
   { job, accept }: { readonly job: ClaimedJob; readonly accept: string | undefined },
 ): ResponseToStore {
   const headers = headersToKeep(answer, answers);
-  // A success is *suspect* if its body looks like an error, such as `{"ok": false}`. The user is shown that finding.
+  // A success can be suspect, as with the body `{"ok": false}`. The user is shown that finding.
   const maySuspect = outcome === 'success' && !isCallback(job);
   const unread = maySuspect ? findUnreadSuspect(answer, rules) : null;
   if (answers.keep === 'none') return { contentType: null, headers, suspect: unread, packed: null, missing: 'none' };

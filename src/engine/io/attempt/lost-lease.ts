@@ -19,7 +19,7 @@ import { notedRow } from '../settle/noted-outcomes.ts';
 
 const lost = { kind: 'lease_expired' } as const;
 
-/** @param jobs one job, or all jobs of one bulk call (a *pack*) */
+/** @param jobs one job, or all jobs of one pack */
 export function lostLeaseRow(jobs: readonly OrphanedJob[], upstream: Upstream, context: SettleContext): SettleRow {
   const job = jobs[0]!;
   if (job.note) return notedRow(job, job.note);

@@ -1,7 +1,7 @@
 /**
- * Breaks the seal of a pack whose credentials would change its bytes. A *sealed* pack repeats a bulk call that the API
- * may have applied, with the same idempotency key and the same bytes. But credentials of the type `body` are part of
- * those bytes, and an API may take a repeat with a new token for a new request.
+ * Breaks the seal of a pack whose credentials would change its bytes. A sealed pack must repeat the same bytes under
+ * the same idempotency key. But credentials of the type `body` are part of those bytes, and an API may take a repeat
+ * with a new token for a new request.
  *
  * The claim cannot see this change, because a value is encrypted or comes from the environment. So the worker stores a
  * keyed hash of the body before the first call, and compares it before each repeat.

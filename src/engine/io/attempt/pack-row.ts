@@ -1,9 +1,9 @@
 /**
- * Turns the response to a bulk call (a *pack*) into one stored outcome for each of its jobs.
+ * Turns the response to a pack into one stored outcome for each of its jobs.
  *
  * Suppose that 100 jobs shared one POST, and the response lists 99 results and one error. `decisions/packs` has decided
  * what that means for each job. This file builds one row for the call, with 100 `jobRows` in it. Each job stores its
- * own element of the response as its answer. The call's cost is stored once, with the first job (the *leader*).
+ * own element of the response as its answer. The call's cost is stored once, with the leader.
  *
  * If the API does the work later, the response to the last poll is treated in the same way.
  */

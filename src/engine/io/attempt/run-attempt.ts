@@ -2,8 +2,8 @@
  * Makes one attempt of a claimed job: builds the request, sends it, and decides what the response means.
  *
  * The result is a `SettleRow`, which the worker writes to the database later. After a 429, for example, it says that
- * the job waits and that the upstream cools down. The job's *step* names the kind of request: its own call, a bulk
- * call, a poll for a result, and so on. The module for that step (`steps/`) supplies the request and the decision.
+ * the job waits and that the upstream cools down. The job's step names the kind of request: its own call, a pack, a
+ * poll, and so on. The module for that step (`steps/`) supplies the request and the decision.
  *
  * This file runs no query and never throws: every error becomes an outcome.
  */
@@ -42,7 +42,7 @@ import { withEvents } from './with-events.ts';
 /**
  * Runs one attempt of a claimed job to its end. If Sluice itself fails on the way, it logs the error and records the
  * outcome `unknown`, because the call may have been sent. Other calls of the process continue.
- * @param caller supplies the request of a *live call*, which an application sends through Sluice's gateway
+ * @param caller supplies the request of a live call
  */
 export async function runAttempt(
   job: ClaimedJob,
@@ -182,10 +182,7 @@ export interface AttemptOptions extends SendOptions {
   readonly booking?: Booking | undefined;
 }
 
-/**
- * A call can be *booked* for a start in the near future, when its rate limit has room. The request is built before that
- * wait, because a late start costs quota.
- */
+/** The request of a booked call is built before its wait, because a late start costs quota. */
 export interface Booking {
   /** The wait for the start. It is no part of the call's duration. */
   readonly waitMs: number;

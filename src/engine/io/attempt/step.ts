@@ -1,9 +1,9 @@
 /**
  * The interface between `run-attempt.ts` and the kinds of request that a worker can send for a job.
  *
- * Such a kind is called a *step*. Usually it is the job's own call. After a lost response, it may be a search for the
- * record that the call has created. After a 202, it may be a poll for the result. Each step has a module in `steps`.
- * `run-attempt.ts` asks it to `build` the request, sends that, and asks it to `read` the result into a row to store.
+ * Usually the step is the job's own call. After a lost response, it may be a search for the record that the call has
+ * created. After a 202, it may be a poll for the result. Each step has a module in `steps`. `run-attempt.ts` asks it to
+ * `build` the request, sends that, and asks it to `read` the result into a row to store.
  */
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';

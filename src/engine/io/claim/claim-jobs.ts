@@ -1,5 +1,5 @@
 /**
- * Takes the next jobs for a worker from the database. This is called a *claim*.
+ * Takes the next jobs for a worker from the database.
  *
  * For example, a worker has 32 free slots, and a rate limit has room for 10 calls. The claim leases 10 jobs to the
  * worker. It returns them with the definitions of their upstreams, and with the time until a claim can bring more.
@@ -23,43 +23,37 @@ export interface ClaimRequest {
   readonly workerId: string;
   /** Free slots. */
   readonly slots: number;
-  /**
-   * The slots that the worker already uses, by *group*: one queue at one upstream. A group has a *lane* of jobs for
-   * each tenant and partition key.
-   */
+  /** The slots that the worker already uses, by group. */
   readonly groups?: readonly GroupSlots[];
   /** The lane of each retry that the worker runs (sql/claim/7-take/retry-slots.sql). */
   readonly retryLanes?: () => readonly number[];
   /** From the last claim of this worker. */
   readonly memory?: ClaimMemory;
   /**
-   * How long the worker needs from the claim to the start of a call. A *permit* is the short time in which a rate limit
-   * lets a claimed call leave. It lasts at least this long, where the limit allows that.
+   * How long the worker needs from the claim to the start of a call. A permit lasts at least this long, where the limit
+   * allows that.
    */
   readonly permitMs?: number;
   readonly longerPermits?: () => LongerPermits | undefined;
   /**
    * The most body bytes that the worker can receive before their permits expire. Unlike `bytes`, it also bounds the
-   * size of a new *pack*: one bulk call for several jobs.
+   * size of a new pack.
    */
   readonly timelyBytes?: number | undefined;
   /**
-   * Lets the claim *book* calls: lease their jobs now, for a start a moment later. undefined: it does so only for the
-   * next few calls of an upstream whose calls are evenly spaced.
+   * Lets the claim book calls. undefined: it does so only for the next few calls of an upstream whose calls are evenly
+   * spaced.
    */
   readonly beat?: Beat;
   /** Memory that the worker has for bodies, in bytes; it gets one job at least. */
   readonly bytes?: number;
-  /** By lane: the most jobs that a FIFO lane may give at once, as a *run* (`worker/fifo-runs.ts`). Default: 1. */
+  /** By lane: the most jobs that a FIFO lane may give at once, as a run (`worker/fifo-runs.ts`). Default: 1. */
   readonly runs?: Record<number, number> | undefined;
   /** false: each new pack has only one job. Default: true. */
   readonly fillsPacks?: boolean;
   /** Computed on demand, because most requests only check whether the worker can take anything, and are never sent. */
   readonly shares?: () => Shares;
-  /**
-   * The *targets* (upstreams, accounts or partitions) that get no job, because their responses fill their share of the
-   * worker's memory.
-   */
+  /** The targets that get no job, because their responses fill their share of the worker's memory. */
   readonly fullTargets?: () => readonly string[];
   /**
    * The ids of the requests to Sluice's gateway that wait in this worker for their turn under a rate limit
@@ -80,7 +74,7 @@ export interface LongerPermits extends PermitsById {
 }
 
 /**
- * Workers claim on a common *beat*: at each multiple of `lengthMs`. A claim books the starts until `leadMs` after the
+ * Workers claim on a common beat: at each multiple of `lengthMs`. A claim books the starts until `leadMs` after the
  * next beat (sql/windows/beat.sql). Both together are at most 250.
  */
 export interface Beat {

@@ -5,9 +5,8 @@
  * every 10 s. An expired lease can be renewed until another worker acts on it. The worker must then check which jobs it
  * still has. The epoch of each job rejects late writes.
  *
- * A worker also *prefetches* jobs: it claims them before it has a free slot. Such a job has a mark (`claims_ahead`)
- * that says "not called yet", so after a crash it simply returns to its queue. The worker must *release* the job, which
- * removes the mark, before the call may start.
+ * A prefetched job has a mark (`claims_ahead`) that says "not called yet", so after a crash it simply returns to its
+ * queue. The worker must *release* the job, which removes the mark, before the call may start.
  */
 
 import { and, eq, inArray, lt, notExists, type SQL } from 'drizzle-orm';
@@ -106,7 +105,7 @@ export type OrphanedJob = SettledJob &
     /** Its call has succeeded in a FIFO run (`settle/noted-outcomes.ts`). */
     readonly note?: string | null;
     readonly stored: StoredUpstream;
-    /** The bulk call (*pack*) that the job shares with others. null: its call is an ordinary one. */
+    /** The pack that the job shares with others. null: its call is an ordinary one. */
     readonly inPack: { readonly id: string; readonly isSealed: boolean; readonly isRepeatable: boolean } | null;
   };
 

@@ -1,9 +1,9 @@
 /**
  * The statements that delete the scheduler's idle rows. `worker/sweep-duty.ts` runs them in the background.
  *
- * Suppose that a batch had a million partition keys. Each key got a *lane* (its line of jobs), and perhaps a window of
- * a rate limit and a *target* (the row for its cooldown). These rows are useless once the jobs have ended. A deleted
- * row is created again when it is needed: a lane by a submission, a window by a claim.
+ * Suppose that a batch had a million partition keys. Each key got a lane, and perhaps a window of a rate limit and a
+ * target. These rows are useless once the jobs have ended. A deleted row is created again when it is needed: a lane by
+ * a submission, a window by a claim.
  *
  * Each call deletes a limited number of rows, continues through the table by its key, and skips locked rows.
  * `sweepStalls` deletes nothing: it wakes lanes that wait although a job could start.
@@ -80,9 +80,8 @@ export async function sweepLanes(
 }
 
 /**
- * A *window* counts the recent calls under a rate limit. This deletes the windows that count no call, if they belong to
- * a partition key and are not paused, or if their limit was deleted. It then removes the deleted limits that have no
- * window left. Returns how many windows it has deleted.
+ * Deletes the windows that count no call, if they belong to a partition key and are not paused, or if their limit was
+ * deleted. It then removes the deleted limits that have no window left. Returns how many windows it has deleted.
  */
 export async function sweepWindows(
   database: Database,
@@ -150,7 +149,7 @@ export async function sweepBudgets(database: Database, maxRows: number): Promise
   return swept.length;
 }
 
-/** A *stop* holds back a lane after a response such as a 401. Deletes the stops of deleted lanes. Returns how many. */
+/** Deletes the stops of deleted lanes. Returns how many. */
 export async function sweepStops(database: Database, maxRows: number): Promise<number> {
   const db = orm(database);
   const { laneId } = stops;

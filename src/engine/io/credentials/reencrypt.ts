@@ -1,6 +1,6 @@
 /**
  * Completes the rotation of the encryption key. The operator puts a new key first in the list of keys. This file then
- * encrypts (*seals*) all stored credentials and OAuth tokens again under that key, so the old keys can be removed.
+ * encrypts all stored credentials and OAuth tokens again under that key, so the old keys can be removed.
  *
  * It locks few rows at a time and skips locked ones, so it can run beside PUTs and refreshes of tokens. The version of
  * the credentials stays the same, so no new token is fetched, and jobs that a 401 has stopped stay stopped.

@@ -1,10 +1,10 @@
 /**
  * Lets jobs continue by themselves after a secret in a file is replaced.
  *
- * Suppose that an API key is read from a file, and the key expires. The API responds with 401, so Sluice stops the jobs
- * that use the key (a *stopped lane*). This class reads the secrets once a second. When the file has a new key, it
- * resumes those lanes (`stops-by-secret.ts`). It also tells a call in progress that its key is outdated, so that a late
- * 401 stops nothing. While no value changes, it does not use the database.
+ * Suppose that an API key is read from a file, and the key expires. The API responds with 401, so Sluice stops the
+ * lanes that use the key. This class reads the secrets once a second. When the file has a new key, it resumes those
+ * lanes (`stops-by-secret.ts`). It also tells a call in progress that its key is outdated, so that a late 401 stops
+ * nothing. While no value changes, it does not use the database.
  */
 import type { Database } from '../../../db/database.ts';
 import type { Clock } from '../../../system/clock.ts';

@@ -1,7 +1,7 @@
 /**
  * Stores the credentials that a PUT gives to an upstream or to one of its accounts, such as an API key or an OAuth
- * client. They reach the database only encrypted (*sealed*). If they change, the OAuth access token that was fetched
- * with the old credentials is dropped. The upstream's own credentials are in the row of `accounts` with the empty key.
+ * client. They reach the database only encrypted. If they change, the OAuth access token that was fetched with the old
+ * credentials is dropped. The upstream's own credentials are in the row of `accounts` with the empty key.
  */
 
 import { isDeepStrictEqual } from 'node:util';

@@ -28,8 +28,8 @@ export interface Reach {
 }
 
 /**
- * Copies the change into the rows that claims read: the *lane groups*, one for each pair of queue and upstream. Must be
- * the last statement of the change. Returns the upstreams at which claims may still use the old definitions.
+ * Copies the change into the rows of the groups, which claims read. Must be the last statement of the change. Returns
+ * the upstreams at which claims may still use the old definitions.
  */
 export async function publishChange(client: TransactionClient, reach: Reach): Promise<string[]> {
   const [row] = await client.query<{ upstreams: string[] }>(`select ${fn}.publish_change($1, $2) as upstreams`, [

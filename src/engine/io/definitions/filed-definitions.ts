@@ -1,6 +1,6 @@
 /**
- * A *definition* is the settings of one upstream, queue, rate limit or account. It can come from the config file or
- * through the API. The table `filed_definitions` remembers what the file said, and where the stored definition differs.
+ * A definition can come from the config file or through the API. The table `filed_definitions` remembers what the file
+ * said, and where the stored definition differs.
  *
  * Suppose that the file gives a rate limit `"limit": 100`, and an operator changes it to 50 through the API. The next
  * start sees from this table that the file was not edited, so the 50 stays. It records the difference, which the log

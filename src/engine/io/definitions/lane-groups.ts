@@ -1,6 +1,6 @@
 /**
- * Finds and creates *lane groups*. A lane group is one queue at one upstream, such as the queue `default` at `crm`,
- * with the definitions that apply to its jobs (sql/actions/intake.sql).
+ * Finds and creates groups, such as the queue `default` at `crm`, with the definitions that apply to its jobs
+ * (sql/actions/intake.sql).
  *
  * A submission finds the group of each item. It learns whether the queue and the upstream exist, and which rate limits
  * cover them. The first job for such a pair creates its group. Finding a group locks its queue and its upstream FOR KEY

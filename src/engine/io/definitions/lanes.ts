@@ -1,9 +1,8 @@
 /**
- * Finds the id of each new job's *lane*, and creates missing lanes (sql/lanes/lanes.sql).
+ * Finds the id of each new job's lane, and creates missing lanes (sql/lanes/lanes.sql).
  *
- * A lane is the line in which the jobs with the same tenant, queue, upstream and partition key wait. `groupId` stands
- * for the queue and the upstream. For example, 1,000 jobs for the partition keys `north` and `south` need two lanes.
- * The statement asks for each lane once, and `idsOf` turns its two ids into one id for each job.
+ * `groupId` stands for the queue and the upstream. For example, 1,000 jobs for the partition keys `north` and `south`
+ * need two lanes. The statement asks for each lane once, and `idsOf` turns its two ids into one id for each job.
  */
 import { column } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';

@@ -1,6 +1,6 @@
 /**
- * Reads the *definitions* that operators have stored: upstreams, queues and rate limits. There may be tens of
- * thousands, so each function reads only some names or one page.
+ * Reads the definitions that operators have stored: upstreams, queues and rate limits. There may be tens of thousands,
+ * so each function reads only some names or one page.
  */
 
 import { and, type Column, gt, isNull, type SQL, sql } from 'drizzle-orm';
@@ -63,7 +63,7 @@ export async function readDefinitionsOfJob(database: Queryable, jobId: string): 
 }
 
 /**
- * As `readAllStored`, but it also finds *job limits*. If the limit `api` reserves a part for calls through the gateway
+ * As `readAllStored`, but it also finds job limits. If the limit `api` reserves a part for calls through the gateway
  * (`live_reserve`), Sluice stores the rest as a second row, `api~jobs`, which only jobs obey.
  */
 export function readLimits(database: Queryable, names: readonly string[]): Promise<Stored<'rate_limits'>[]> {

@@ -1,6 +1,6 @@
 /**
- * Writes and removes the *definitions* that operators make through the API or the config file: upstreams, queues and
- * rate limits. An upstream or a queue is stored as JSON. A rate limit has a column for each field, because the SQL that
+ * Writes and removes the definitions that operators make through the API or the config file: upstreams, queues and rate
+ * limits. An upstream or a queue is stored as JSON. A rate limit has a column for each field, because the SQL that
  * claims jobs reads them.
  */
 
@@ -154,9 +154,7 @@ export async function removeStored(client: TransactionClient, kind: DefinitionKi
   else await orm(client).delete(tables[kind]).where(eq(tables[kind].name, name));
 }
 
-/**
- * Only marks the rows as deleted, because their counters (*windows*) must keep the recent calls until those age out.
- */
+/** Only marks the rows as deleted, because their windows must keep the recent calls until those age out. */
 async function removeLimits(client: TransactionClient, names: readonly string[]): Promise<void> {
   const named = and(anyOf(rateLimits.name, names), isNull(rateLimits.deletedAt));
   await orm(client).update(rateLimits).set({ deletedAt: clockTime, updatedAt: clockTime }).where(named);

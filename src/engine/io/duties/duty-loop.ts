@@ -1,6 +1,6 @@
 /**
- * Runs the background tasks (*duties*) of a process, such as taking back the jobs of dead workers or deleting old rows.
- * The entry is `DutyLoop.keep`, and `#startDue` is one round of the loop.
+ * Runs the duties of a process, such as taking back the jobs of dead workers or deleting old rows. The entry is
+ * `DutyLoop.keep`, and `#startDue` is one round of the loop.
  *
  * The duties do not poll the database one by one. In each round, one SQL statement returns the *agenda* of what is due
  * (sql/duties/duties.sql): for example, that a worker's lease has expired. The loop then starts the duty for that

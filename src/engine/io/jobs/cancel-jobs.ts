@@ -5,9 +5,9 @@
  * cancelled. If a cancelled job has blocked the jobs behind it, by its ordering key or its cost, they continue.
  *
  * After a batch is cancelled, none of its jobs starts again. Its waiting jobs are cancelled here. A running job that
- * would be retried is cancelled by the *settle*, the statement in which its worker writes the outcome. If its call may
- * have taken effect, it can first search for the result (its *last lookup*, sql/actions/last-lookups.sql). No settle
- * misses the cancel, because `markBatchCancelled` waits for the settles in progress (`lock_settles`).
+ * would be retried is cancelled by the settle. If its call may have taken effect, it can first search for the result
+ * (its *last lookup*, sql/actions/last-lookups.sql). No settle misses the cancel, because `markBatchCancelled` waits
+ * for the settles in progress (`lock_settles`).
  */
 
 import type { Database } from '../../../db/database.ts';

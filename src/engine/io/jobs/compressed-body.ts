@@ -1,5 +1,5 @@
 /**
- * Compresses (*packs*) the body of a response for the database, and unpacks it again.
+ * Compresses the body of a response for the database, and decompresses it again.
  *
  * A UTF-8 text of up to 2,000 bytes, such as `{"id": 7}`, is stored as it is, in the `excerpt` of its attempt's row.
  * Any longer or binary body goes deflated into the table `answers`. Its attempt then has an excerpt only if the text

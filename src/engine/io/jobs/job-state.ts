@@ -5,8 +5,6 @@
  * `running_jobs`, `parked_jobs` (scheduled or held) and `done_jobs`. `jobRows` joins all four by their primary keys. A
  * ready row is found by its position in its lane, which the job's main row contains. Each `…OfRows` is an expression
  * over these joins, as in `select ${stateOfRows} from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}`.
- *
- * A job is *in doubt* if one of its calls may have taken effect, and Sluice does not know whether it has.
  */
 import { fn } from '../../../db/functions.ts';
 import type { JobState } from '../../model/jobs/job.ts';
@@ -47,7 +45,7 @@ export const inRunOfRows = `
 
 /**
  * The reason for the state. `following`: the API has accepted the call, as with a 202, and the job polls for the result
- * of that *operation*. The job has this reason also while a poll is due or running.
+ * of that operation. The job has this reason also while a poll is due or running.
  */
 export const reasonOfRows = `
   coalesce(done.reason, parked.reason, case when done.job_id is null and job.operation is not null then 'following' end)`;

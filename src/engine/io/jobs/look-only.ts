@@ -18,9 +18,9 @@ import { findLostOperations } from './operation-addresses.ts';
 type Row = JobRequest & { readonly jobId: string; readonly upstream: string; readonly isUnconfirmed: boolean };
 
 /**
- * Selects the jobs *in doubt*: one of their calls may have taken effect. It leaves out a job whose retry only polls for
- * a result. It also leaves out a job that `replaces` one in doubt: the two may have different references, so a search
- * for the new one proves nothing about the old call.
+ * Selects the jobs in doubt. It leaves out a job whose retry only polls for a result. It also leaves out a job that
+ * `replaces` one in doubt: the two may have different references, so a search for the new one proves nothing about the
+ * old call.
  */
 const candidatesText = `
   select job.id as "jobId", job.upstream, job.method, job.path, job.body, job.body_is_text as "bodyIsText",

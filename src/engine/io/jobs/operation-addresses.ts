@@ -2,7 +2,7 @@
  * Repairs the address at which a job polls for its result, after an operator has corrected the upstream's `follow`
  * rule.
  *
- * Suppose that a POST got a 202 with `{"taskUid": 7}`, so the API works on an *operation*. The rule's `get` had a typo,
+ * Suppose that a POST got a 202 with `{"taskUid": 7}`, so the API works on an operation. The rule's `get` had a typo,
  * `/task/{/taskUid}`, and the job polls `/task/7` in vain. The operator corrects it to `/tasks/{/taskUid}`. This file
  * reads the stored 202 again and derives `/tasks/7`, so the POST need not be repeated. If that response lacks the
  * value, the last address stays.

@@ -3,8 +3,8 @@
  *
  * For example, a POST has timed out. Its retry is safe if it carries the same idempotency key, and the API still
  * remembers that key. This file reads such facts about each job's earlier calls, and `repeat-proof.ts` judges them. A
- * `Proof` is the reason why a retry is safe. A job is *in doubt* if an earlier call may have taken effect. The last two
- * functions find such jobs within ordering keys, and the later jobs behind them.
+ * `Proof` is the reason why a retry is safe. The last two functions find such jobs within ordering keys, and the later
+ * jobs behind them.
  */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
@@ -80,8 +80,8 @@ const undecidedText = selectEarlierCalls('undecided_calls', 'own.is_in_doubt');
 
 /**
  * Builds the query for one row of facts per job. `EarlierCalls` explains each column. In the query, `own` says whether
- * the job is in doubt or replaces a job in doubt, and `call` sums up its attempts. A *pack* is one bulk call for
- * several jobs, and a *sealed* job can only be repeated in that same pack.
+ * the job is in doubt or replaces a job in doubt, and `call` sums up its attempts. A sealed job can only be repeated in
+ * its own pack.
  * @param calls the SQL function that picks the attempts
  */
 function selectEarlierCalls(calls: string, condition: string): Statement {

@@ -2,9 +2,8 @@
  * Lets jobs continue that wait because an API has refused their credentials, and says whether a batch waits only for
  * that.
  *
- * After a 401, for example, Sluice does not fail job after job. It *stops the lane*: all jobs with that tenant, queue,
- * upstream and partition key wait. These functions run when the lanes of a batch or an upstream are resumed. They also
- * end the pause of refused *questions*, which are the GETs that search for a record or poll for a result.
+ * After a 401, for example, Sluice does not fail job after job. It stops the lane. These functions run when the lanes
+ * of a batch or an upstream are resumed. They also end the pause of refused questions.
  *
  * The statements are in sql/reports/batch-stops.sql, sql/actions/resume.sql and sql/actions/resume-questions.sql.
  */

@@ -13,12 +13,12 @@ export interface CallCount {
   successes: number;
   failures: number;
   throttles: number;
-  /** The bulk calls for several jobs (*packs*), and the jobs in them. Absent: there was none. */
+  /** The packs, and the jobs in them. Absent: there was none. */
   packs?: number;
   packed_jobs?: number;
   /** The number of calls by their rounded milliseconds. */
   readonly durations: Record<number, number>;
-  /** The calls through Sluice's gateway (*live calls*), by the API's status or the code of Sluice's own error. */
+  /** The live calls, by the API's status or the code of Sluice's own error. */
   readonly live: Record<string, LiveCount>;
 }
 

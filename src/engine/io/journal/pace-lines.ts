@@ -1,5 +1,5 @@
 /**
- * Keeps the log short while Sluice searches for the rate of calls that an API accepts (the *pace*).
+ * Keeps the log short while Sluice searches for the pace that an API accepts.
  *
  * For example, 429s lower a pace to 30 calls a second, and that first change is logged at once. The search then makes
  * many adjustments. A later one is logged only at the periodic `flush`, and only if it differs from the last line by a

@@ -3,10 +3,7 @@
  * or the end of a call. No call waits for this code.
  *
  * The log shows changes, and not single calls: the calls to an upstream start to fail, they recover, or Sluice slows
- * them to a lower rate (a *pace*). It also shows jobs that have failed or are held. Repeated lines are only counted.
- *
- * A *lane* is the jobs of one tenant, queue, upstream and partition key. It *stops* if the API refuses its credentials.
- * A *live call* is a request that an application sends through the gateway.
+ * them to a pace. It also shows jobs that have failed or are held. Repeated lines are only counted.
  */
 
 import { and, eq } from 'drizzle-orm';

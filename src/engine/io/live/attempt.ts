@@ -1,6 +1,5 @@
 /**
- * Makes the upstream calls for one *live call*: a request that an application sends through Sluice's gateway, and whose
- * response it awaits.
+ * Makes the upstream calls for one live call.
  *
  * For example, the first attempt gets a 429, which the application does not see. The second gets a 200, whose body
  * streams to the application (`relay.ts`). If no second attempt follows, `finish` passes on the 429 instead.

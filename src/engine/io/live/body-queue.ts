@@ -1,7 +1,6 @@
 /**
- * Buffers a response that Sluice's gateway streams from an upstream to a waiting application (the *caller*). While the
- * buffer is full, the code that reads the upstream's socket (the *sender*) pauses. So a response of any length needs
- * the same memory.
+ * Buffers the response of a live call on its way to the caller. While the buffer is full, the sender stops reading the
+ * upstream's socket. So a response of any length needs the same memory.
  */
 import type { Clock } from '../../../system/clock.ts';
 

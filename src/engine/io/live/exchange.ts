@@ -1,10 +1,9 @@
 /**
  * The types between the gateway's HTTP route and the code that calls the upstream for it (`attempt.ts`).
  *
- * An application sends a request to `/gateway/{upstream}/{path}`, and waits. This is a *live call*. The route opens
- * an *exchange* with that request and a `Respond` function. The upstream's response then streams to the application
- * through `Respond`. If no response comes, as after a timeout, the route gets a `LiveFailure` and answers with its own
- * error.
+ * An application sends a request to `/gateway/{upstream}/{path}`, and waits. The route opens an *exchange* with that
+ * live call and a `Respond` function. The upstream's response then streams to the application through `Respond`. If no
+ * response comes, as after a timeout, the route gets a `LiveFailure` and answers with its own error.
  */
 import type { LiveRequest } from '../../decisions/requests/build-request.ts';
 import type { LiveCall } from './ticket.ts';

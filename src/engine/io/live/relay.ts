@@ -1,9 +1,9 @@
 /**
- * Streams one upstream response to the application that waits at Sluice's gateway (a *live call*).
+ * Streams one upstream response to the caller of a live call.
  *
  * Sluice can repeat a throttled call only while the application has seen nothing. So a plain 200 passes at once, and a
  * 429 stays here. If the body may show a throttle, as that of a 403 can, the response waits until the body decides, or
- * for one second. The HTTP client (the *sender*) calls `add` with each decoded piece of the body, and then `finish`.
+ * for one second. The sender calls `add` with each decoded piece of the body, and then `finish`.
  *
  * The relay also redacts secrets. And it keeps the start of the body if the upstream's rules need it to tell a success
  * from an error, or if a rate limit reads the call's cost from it.

@@ -1,5 +1,5 @@
 /**
- * Remembers what APIs have said when they throttled calls through Sluice's gateway (*live calls*).
+ * Remembers what APIs have said when they throttled live calls.
  *
  * Suppose that a live call gets a 429 with the message "no credit", which begins a cooldown. Sluice refuses the next
  * live calls itself, and their errors should quote that message. No body of a live call is stored, so only this process

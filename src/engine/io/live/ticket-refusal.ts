@@ -1,10 +1,9 @@
 /**
- * Decides whether a request that waits at Sluice's gateway (a *live call*) is refused at once, and with which words.
+ * Decides whether a live call is refused at once, and with which words.
  *
  * Suppose that the caller will wait 10 s more, but the upstream has a cooldown of 60 s. Waiting cannot help, so the
  * call is refused now, with the cause and a Retry-After of 60 s. If a rate limit has room again in 2 s, the call goes
- * on waiting. The input lists such *obstacles*: the reasons why the call's entry in the queue (its *ticket*) cannot
- * start.
+ * on waiting. The input lists the obstacles of the call's ticket.
  */
 import { causeOf } from '../../decisions/reports/cause.ts';
 import { type Obstacle, ofService } from '../../decisions/reports/obstacle.ts';

@@ -1,10 +1,9 @@
 /**
- * Adapts the outcome of a call through Sluice's gateway (a *live call*) for the database, and says whether it is
- * repeated.
+ * Adapts the outcome of a live call for the database, and says whether it is repeated.
  *
  * Such a call is recorded as a job's call is, but without its response. Its caller waits and can retry by itself, so
  * Sluice repeats it only in three cases: the request never left, the API throttled it, or the API refused an OAuth
- * token that can be renewed. A 500, for example, goes to the caller. The *ticket* is the call's entry in the queue.
+ * token that can be renewed. A 500, for example, goes to the caller.
  */
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { refusalKindOf } from '../../decisions/targets/blame.ts';

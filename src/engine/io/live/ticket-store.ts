@@ -1,6 +1,6 @@
 /**
- * The statements for *tickets* (sql/live/ticket-store.sql). A ticket stands in the queue for a request that waits at
- * Sluice's gateway, so that the request shares the rate limits with jobs. The request itself stays in its process.
+ * The statements for tickets (sql/live/ticket-store.sql). The request of a live call is not stored, and stays in its
+ * process.
  *
  * `postTickets` adds new tickets, renews waiting ones before they expire, and withdraws the tickets whose wait has
  * ended. `readProspects` reads why tickets cannot start yet: for example, a rate limit that is full for another 20 s.

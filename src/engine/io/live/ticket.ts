@@ -1,10 +1,9 @@
 /**
- * The types between the gateway's HTTP route and the worker, for a *live call*: a request that an application sends
- * through Sluice, and whose response it awaits.
+ * The types between the gateway's HTTP route and the worker, for a live call.
  *
- * The route passes a `LiveCall` to `run`. The worker (`tickets.ts`) puts an entry for it, a *ticket*, into the queue.
- * When the rate limits have room, the worker calls `attempt`. `run` then resolves with a `LiveEnd`: for example
- * `ended`, or `late` if the limits had no room within `waitMs`.
+ * The route passes a `LiveCall` to `run`. The worker (`tickets.ts`) puts a ticket for it into the queue. When the rate
+ * limits have room, the worker calls `attempt`. `run` then resolves with a `LiveEnd`: for example `ended`, or `late` if
+ * the limits had no room within `waitMs`.
  */
 
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';

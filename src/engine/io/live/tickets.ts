@@ -1,9 +1,8 @@
 /**
- * Makes the requests at Sluice's gateway (*live calls*), whose callers wait for the response, obey the same rate limits
- * as jobs. For each request, this class stores a *ticket*: a job without a request (sql/basics/tickets.sql), which only
- * stands in line.
+ * Makes live calls obey the same rate limits as jobs. For each call, this class stores a ticket
+ * (sql/basics/tickets.sql).
  *
- * 1. The gateway calls `run`. `#keepPosting` writes (*posts*) the ticket to the database, and renews it while it waits.
+ * 1. The gateway calls `run`. `#keepPosting` writes the ticket to the database, and renews it while it waits.
  * 2. When the limits have room, the worker of this process claims the ticket. It calls `admitted`, `attempt` and
  * `ended`, and `settled` once the outcome is written. After a 429, the ticket can wait again.
  * 3. Meanwhile, `#keepChecking` asks why tickets still wait. If the caller will wait 10 s and the upstream is paused
@@ -34,7 +33,7 @@ import { type NewTicket, postTickets, readProspects } from './ticket-store.ts';
  */
 const validMs = 2_000;
 const renewEveryMs = 500;
-/** When to ask first why a ticket still waits (its *obstacles*). Most tickets are claimed before that. */
+/** When to ask first why a ticket still waits. Most tickets are claimed before that. */
 const firstCheckMs = 25;
 /** The pauses between the checks of a ticket grow fourfold, up to this time. */
 const longestCheckPauseMs = 1_000;

@@ -2,10 +2,10 @@
  * One HTTP call to an upstream, as a handler of undici. It follows the request from its wait for a connection to its
  * result.
  *
- * A rate limit admits a call only for a short time, such as 40 ms (its *permit*). If connecting takes longer, the call
- * could exceed the limit. So the permit is checked just before the first byte is written, and without it nothing is
- * sent. A request is written at most once, and the call ends by its deadline. The result says whether the request never
- * left (`not_sent`, `permit_expired`), left without a response (`no_answer`), or was `answered`.
+ * A call's permit is short, such as 40 ms. If connecting takes longer, the call could exceed the limit. So the permit
+ * is checked just before the first byte is written, and without it nothing is sent. A request is written at most once,
+ * and the call ends by its deadline. The result says whether the request never left (`not_sent`, `permit_expired`),
+ * left without a response (`no_answer`), or was `answered`.
  *
  * `send-request.ts` supplies the connection, and `response-reader.ts` reads the response.
  */

@@ -2,9 +2,8 @@
  * Makes one HTTP call and returns how it ended. `src/engine/decisions/outcome/settle.ts` interprets the result. It
  * never throws, never retries, and never follows a redirect.
  *
- * A rate limit admits a call only for a short time (its *permit*). The permit is checked just before the first byte is
- * written, and nothing is sent if it has expired. A request is written at most once. Every call ends by its deadline,
- * and releases or closes its socket.
+ * The call's permit is checked just before the first byte is written, and nothing is sent if it has expired. A request
+ * is written at most once. Every call ends by its deadline, and releases or closes its socket.
  */
 
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';

@@ -1,10 +1,9 @@
 /**
  * Opens connections to one origin before their calls may start, and hands them to undici when it asks for one.
  *
- * Suppose that a server closes each connection after its response, and a handshake takes 150 ms. A rate limit admits a
- * call only for a short time (its *permit*), so the connection should be open by then. `worker/connect-ahead.ts` says
- * how many calls are *expected* soon, and which are *booked*: claimed, with a start time. A spare connection belongs to
- * no call, so its failure is no outcome: the call opens its own.
+ * Suppose that a server closes each connection after its response, and a handshake takes 150 ms. A permit is short, so
+ * the connection should be open before it begins. `worker/connect-ahead.ts` says how many calls are *expected* soon,
+ * and which are booked. A spare connection belongs to no call, so its failure is no outcome: the call opens its own.
  *
  * Some servers, such as the default worker of gunicorn, serve one connection at a time. So no connection stays silent
  * for long, and a call takes the oldest one instead of waiting behind it.

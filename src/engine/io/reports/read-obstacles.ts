@@ -28,7 +28,6 @@ const fullDiskMs = 60_000;
 export const withClock = `with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now)`;
 
 /**
- * A *lane* is the waiting jobs of one tenant, queue, upstream and partition key.
  * @param job a job of the first lane, and the tenant who asks. A lane that is stopped, as after a 401, may still let
  * this job through
  */
@@ -84,8 +83,8 @@ export async function readUpstreamObstacles(reader: Reader, names: readonly stri
 }
 
 /**
- * The obstacles of each *window* and of the upstreams that it covers, in the same order. A window is the counter of a
- * rate limit for one partition key. A partition key of null means all windows of the limit.
+ * The obstacles of each window and of the upstreams that it covers, in the same order. A partition key of null means
+ * all windows of the limit.
  */
 export function readWindowObstacles(
   reader: Reader,

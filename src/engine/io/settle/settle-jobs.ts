@@ -1,9 +1,9 @@
 /**
- * Writes the outcomes of many ended calls in one statement. This is called a *settle* (sql/settle/settle.sql). A job
- * changes only if its worker and its lease's number (`epoch`) still match, so a lost lease cannot change it.
+ * Writes the outcomes of many ended calls in one statement. sql/settle/settle.sql has that statement. A job changes
+ * only if its worker and its lease's number (`epoch`) still match, so a lost lease cannot change it.
  *
  * For 100 plain successes, one statement is enough. But a 429 or a 401 affects other jobs too. This file then reads the
- * state of the upstream, and lets the *controller* (`react`) decide, for example on a cooldown. It writes that decision
+ * state of the upstream, and lets the controller (`react`) decide, for example on a cooldown. It writes that decision
  * together with the outcomes. If another replica has changed the state meanwhile, the controller decides again.
  *
  * `settleJobs` is the entry, and `writeRows` has that loop. The rest of the file builds the statement's arguments.
@@ -36,10 +36,7 @@ const maxConflicts = 4;
  */
 const maxBytesToSendTwice = 262_144;
 
-/**
- * Jobs whose calls never leave, because workers keep missing the short time in which a leased call must start (its
- * *permit*). See sql/settle/missed-permits.sql.
- */
+/** Jobs whose calls never leave, because workers keep missing their permits. See sql/settle/missed-permits.sql. */
 interface Standstill {
   readonly upstream: string;
   readonly queue: string;
@@ -276,8 +273,8 @@ function outcomeArrays(rows: readonly SettleRow[]): unknown[] {
 }
 
 /**
- * Whether to store the API's error message with the job. A *question* is a GET that polls for a result or searches for
- * a record. Its error is not the job's own, unless it shows that the job's work has failed.
+ * Whether to store the API's error message with the job. The error of a question is not the job's own, unless it shows
+ * that the job's work has failed.
  */
 function hasMessage(row: SettleRow): boolean {
   const outcome = conclusionOf(row) ?? row.outcome;

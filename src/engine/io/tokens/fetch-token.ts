@@ -1,6 +1,5 @@
 /**
- * Requests one OAuth access token: decrypts the stored credentials, calls their `token_url`, and encrypts (*seals*) the
- * result.
+ * Requests one OAuth access token: decrypts the stored credentials, calls their `token_url`, and encrypts the result.
  *
  * The result is the token, with a new refresh token if the provider has rotated it. Or it is a failure with the pause
  * before the next try, as after a 503. This file uses no database. `worker/token-loop.ts` first takes a lease on the

@@ -2,8 +2,8 @@
  * The statements that let only one worker at a time fetch an OAuth token (sql/targets/token.sql).
  *
  * If a claim finds jobs without a usable access token, it marks that token as *wanted*. `leaseTokens` gives one worker
- * the right to fetch it, with the encrypted (*sealed*) credentials. `endFetch` stores the new token and wakes the jobs,
- * or it stores the failure.
+ * the right to fetch it, with the encrypted credentials. `endFetch` stores the new token and wakes the jobs, or it
+ * stores the failure.
  */
 
 import { v7 as newId } from 'uuid';

@@ -1,7 +1,6 @@
 /**
- * Reads how Sluice currently slows the calls to upstreams, for display. A *pace* is a rate at which calls are spaced,
- * such as 18 a second after the API has refused faster calls. An *overload* limits the calls in flight at an API that
- * has become slow.
+ * Reads how Sluice currently slows the calls to upstreams, for display. A pace may be 18 calls a second, after the API
+ * has refused faster calls. An *overload* limits the calls in flight at an API that has become slow.
  *
  * Each partition key may have its own, so every read is bounded. Index used: paces_pkey, which needs `collate "C"`,
  * because the columns of a function have the default collation.

@@ -1,9 +1,9 @@
 /**
  * Reads for operators how much of a rate limit is used, and how many calls were really sent.
  *
- * The first part reads the limits' counters, their *windows* (`listWindowNames`, `readWindows`). A limit with
- * `by_partition` has one window for each partition key. A window without a row has admitted nothing yet. Reading
- * creates no row and spends no quota.
+ * The first part reads the limits' windows (`listWindowNames`, `readWindows`). A limit with `by_partition` has one
+ * window for each partition key. A window without a row has admitted nothing yet. Reading creates no row and spends no
+ * quota.
  *
  * The second part, from `fullestInterval` on, checks from the recorded calls that a limit was kept.
  */
@@ -35,7 +35,7 @@ export interface StoredWindow extends WindowName {
    * window is full, so a call gives that margin back when it ends (`sql/settle/window-charges.sql`).
    */
   readonly returnsMargins: boolean;
-  /** A call that a window admits must leave within a short time, its *permit*. The length of the latest; null: none. */
+  /** The length of the latest permit; null: none. */
   readonly permitMs: number | null;
   /** The window has already counted calls whose start is planned for later. */
   readonly hasBookings: boolean;
@@ -203,7 +203,7 @@ export function estimateOf(limit: string): string {
 /**
  * SQL for how much of this cost a limit counts: usually all.
  *
- * The exception is a *job limit*. If the limit `api` reserves a part for calls through the gateway, a smaller limit,
+ * The exception is a job limit. If the limit `api` reserves a part for calls through the gateway, a smaller limit,
  * `api~jobs`, counts only the jobs. One of 80 counts a job that costs 90 as 80, because the job would otherwise never
  * fit.
  */
@@ -214,8 +214,8 @@ export function chargeOf(limit: string, cost: string): string {
 
 /**
  * SQL for the calls that may have been sent between `from` and `to`, and some earlier ones. These are the attempts of
- * jobs, and the searches for their records (`reconciliations`). A bulk call (*pack*) has one row, with the id of the
- * job that leads it.
+ * jobs, and the searches for their records (`reconciliations`). A pack has one row, with the id of the job that leads
+ * it.
  *
  * - `at`: when the call was sent. `started_at`: when it was admitted.
  * - `cools_until`: the end of the wait that a throttle asked for.

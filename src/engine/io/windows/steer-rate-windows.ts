@@ -1,6 +1,6 @@
 /**
- * Lets an operator pause, resume, reset or close a *window*: the counter of a rate limit. A limit has one window, or
- * one for each partition key. For example, an operator resets the count after buying more quota from the API.
+ * Lets an operator pause, resume, reset or close a window. A limit has one window, or one for each partition key. For
+ * example, an operator resets the count after buying more quota from the API.
  *
  * Each action locks the limit. So it waits for workers that are claiming jobs under the limit, and later claims see its
  * result.

@@ -1,6 +1,6 @@
 /**
- * The schema of an *account*: the settings for the jobs that have one partition key at an upstream. For example, the
- * jobs with the key `acme` can have their own `base_url`, their own headers and a lower rate limit.
+ * The schema of an account. For example, the jobs with the key `acme` can have their own `base_url`, their own headers
+ * and a lower rate limit.
  */
 import { z } from 'zod';
 import { defaultTenant } from '../../../system/access.ts';

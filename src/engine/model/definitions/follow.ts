@@ -1,5 +1,5 @@
 /**
- * The schema of a rule's `follow`, for an API that accepts a call and does the work (the *operation*) later.
+ * The schema of a rule's `follow`, for an API that accepts a call and does the work later.
  *
  * For example, a POST gets a 202 with `{"taskUid": 7}`. Under `"get": "/tasks/{/taskUid}"`, Sluice then polls
  * `/tasks/7`. The `rules` say which response ends the job, as in `{ "body": { "/status": "succeeded" }, "then":

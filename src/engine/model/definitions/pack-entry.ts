@@ -1,6 +1,5 @@
 /**
- * The schema of an entry in an upstream's `packs`. It describes a bulk endpoint, so that several jobs can share one
- * call (a *pack*).
+ * The schema of an entry in an upstream's `packs`. It describes a bulk endpoint, so that several jobs can share a pack.
  *
  * For example, with `"path": "/bulk"`, `"items": "/records"` and `"max_items": 100`, Sluice joins the `records` of up
  * to 100 jobs into one body. `results` says where the response reports on each element: for example, that an id in the

@@ -1,6 +1,5 @@
 /**
- * The keys and retry schedule of a *callback*: the webhook that tells an application that its batch has ended or needs
- * a person. A callback is a job like any other. It is signed as in Standard Webhooks
+ * The keys and retry schedule of a callback. A callback is a job like any other. It is signed as in Standard Webhooks
  * (https://www.standardwebhooks.com), so that the receiver knows who sends it.
  */
 import type { ClaimedJob } from './job.ts';

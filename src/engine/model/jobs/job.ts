@@ -6,8 +6,8 @@
  * to send. For a plain job, these two types are enough, and the step is `call`. The others are special cases:
  * - `pack`: one bulk request for several jobs.
  * - `live`: no stored job, but an application's request that waits at Sluice's HTTP gateway.
- * - `lookup`: a search for the record of a job that is *in doubt*, because an earlier call may have taken effect.
- * - `poll`: a request for the result of an *operation*, which is work that the API has accepted, as with a 202.
+ * - `lookup`: a search for the record of a job that is in doubt.
+ * - `poll`: a request for the result of an operation.
  * - `probe`: a GET that tests whether the API is back after an outage.
  */
 
@@ -138,7 +138,7 @@ export interface ClaimedAccount {
   readonly usableUntilMs?: number;
 }
 
-/** A bulk request for several jobs. Its first job, the *leader*, carries the others (sql/claim/7-take/packs.sql). */
+/** A bulk request for several jobs. Its leader carries the others (sql/claim/7-take/packs.sql). */
 export interface ClaimedPack {
   readonly id: string;
   readonly entry: PackEntry;
@@ -216,9 +216,7 @@ interface LeasedJob extends Ledger, BodyKind, CallOptions {
   readonly writeGapMs: number | null;
   /** How long the job has waited for its start since it was due. */
   readonly slotWaitMs: number;
-  /** The job's *lane*: the waiting jobs of its tenant, queue, upstream and partition key. */
   readonly laneId: number;
-  /** The job's *group*: all jobs of its queue at its upstream. */
   readonly groupId: number;
   /** How many calls the group may have at once in this worker. */
   readonly groupSlots: number;

@@ -3,11 +3,9 @@
  * Tests compare it with the decisions of `settle.ts`, and with the manual's table of states.
  *
  * Some words in the table:
- * - `held`: the job waits for a person, for example because its call may or may not have taken effect (a *doubt*).
- * - A *receipt* is put by the receiver of a call, to confirm that the call took effect.
+ * - `held`: the job waits for a person, for example because it is in doubt.
  * - To *redrive* is to retry failed and held jobs in bulk.
  * - A job is *judged again* when its stored response is compared with the upstream's current rules.
- * - A *window* is the counter of a rate limit, and a *permit* is the short time in which it lets a call leave.
  */
 import type { EndedState, JobState } from './job.ts';
 

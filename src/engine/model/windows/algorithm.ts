@@ -1,9 +1,8 @@
 /**
  * The interface of a rate limit algorithm. `rate-window.ts` calls it, and has the rules that all algorithms share.
  *
- * A *window* is the counter of a limit. An *admission* lets a call through and charges its cost to the window. The call
- * must then leave within a short time, its *permit*. To *roll* a window is to drop the charges that are too old to
- * count.
+ * An admission charges a call's cost to the window, and the call must then leave within its permit. To *roll* a window
+ * is to drop the charges that are too old to count.
  *
  * Times are microseconds since 1970 on the database's clock. Real calls are counted in the database, by the same
  * algorithms in `sql/windows/window-*.sql`. Tests check that the two agree.

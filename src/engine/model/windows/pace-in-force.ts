@@ -1,6 +1,6 @@
 /**
- * Describes a *pace* for people: the rate at which Sluice spaces the calls to an API. A pace begins when the API
- * refuses faster calls, or when the upstream has `"pace": "even"`.
+ * Describes a pace for people. A pace begins when the API refuses faster calls, or when the upstream has
+ * `"pace": "even"`.
  *
  * Jobs then wait although their rate limit has room. So `explain`, the log, the overview and the dashboard say why, as
  * in "slowed to 18 per second, because the API refused faster calls".

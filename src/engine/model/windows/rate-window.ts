@@ -2,9 +2,8 @@
  * Computes how much room a rate limit has left, and when it has more. Pure. This file has the list of algorithms and
  * the rules that they share. Each algorithm has its own file in this folder.
  *
- * A *window* is the counter of a limit. An *admission* lets a call through and charges its cost to the window. The call
- * must then leave within a short time, its *permit*. A *rolled* window is without the charges that are too old to
- * count.
+ * An admission charges a call's cost to the window, and the call must then leave within its permit. algorithm.ts says
+ * what it means to roll a window.
  *
  * Times are microseconds since 1970 on the database's clock. Real calls are counted in the database
  * (`sql/windows/window.sql`), and tests check that the two agree.

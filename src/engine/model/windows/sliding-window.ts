@@ -12,8 +12,8 @@ import { type PeriodRule, usPerMs, usPerSecond, type WindowAlgorithm, type Windo
 
 const slotsPerPeriod = 100;
 /**
- * A call must leave within a short time after its admission, its *permit*. The margin covers 40 ms of that. So a call
- * with a permit of 100 ms is recorded 60 ms in the future.
+ * A call must leave within its permit. The margin covers 40 ms of that. So a call with a permit of 100 ms is recorded
+ * 60 ms in the future.
  */
 const recordedBeforeEndMs = 40;
 

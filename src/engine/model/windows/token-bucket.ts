@@ -2,7 +2,7 @@
  * The token bucket algorithm for rate limits. With `"limit": 600`, `"per": 60` and `"burst": 20`, the bucket has at
  * most 20 tokens, and gains 10 a second. Each call takes its cost from the bucket.
  *
- * An admitted call may leave a little later, within its *permit*. So an interval of length t has at most burst + rate x
+ * An admitted call may leave a little later, within its permit. So an interval of length t has at most burst + rate x
  * (t + permit) starts. `level` is the number of tokens at `anchorUs`, and `used` is how many are missing, rounded up.
  * The level is below 0 after calls that have cost more than was charged for them.
  */

@@ -1,7 +1,7 @@
 /**
- * Says what a call has done at the API, and whether the worker may repeat it. A POST that gets a 502 or times out is
- * *in doubt*: the API may have created the record. The worker repeats it only if the API still knows its idempotency
- * key (`key_ttl_s`), or if the upstream's definition allows a repeat. A GET needs no key.
+ * Says what a call has done at the API, and whether the worker may repeat it. A POST that gets a 502 or times out is in
+ * doubt: the API may have created the record. The worker repeats it only if the API still knows its idempotency key
+ * (`key_ttl_s`), or if the upstream's definition allows a repeat. A GET needs no key.
  *
  * `effectOfError` answers the first question, and `repeatRisk` the second. The functions after it are its parts: first
  * whether the call needs a key, and then whether the API still knows that key.

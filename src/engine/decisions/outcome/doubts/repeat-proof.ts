@@ -23,8 +23,8 @@ export type Proof =
   | { readonly is: 'repeatable' }
   | { readonly is: 'same_key'; readonly untilMs: number }
   /**
-   * The job went in a *pack*, one bulk call for several jobs, whose key the API still knows. The proof holds only if
-   * the whole pack is retried, with its `pack_id` and `safe_to_retry` (see `fn.is_pack_held_whole`).
+   * The job went in a pack whose key the API still knows. The proof holds only if the whole pack is retried, with its
+   * `pack_id` and `safe_to_retry` (see `fn.is_pack_held_whole`).
    */
   | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
 

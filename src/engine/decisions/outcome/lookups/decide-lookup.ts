@@ -1,8 +1,8 @@
 /**
- * A POST has timed out, so the API may have created its record. Instead of repeating the POST, the job sends a
- * *lookup*: a GET such as `/orders?reference=A-17`. This file decides what its response means. If the record is there,
- * the job succeeds. If it is surely absent, the POST goes again. Otherwise, the job asks again later, and is finally
- * held for a person. An entry of the upstream's `lookups` describes the GET.
+ * A POST has timed out, so the API may have created its record. Instead of repeating the POST, the job sends a lookup,
+ * such as `/orders?reference=A-17`. This file decides what its response means. If the record is there, the job
+ * succeeds. If it is surely absent, the POST goes again. Otherwise, the job asks again later, and is finally held for a
+ * person. An entry of the upstream's `lookups` describes the GET.
  *
  * Invariants:
  * - A lookup spends neither attempts nor throttles, and its refusal fails no job. Unclear lookups count in `reconcileFailures`.

@@ -1,6 +1,6 @@
 /**
- * After a lost response, a *lookup* (a GET that searches the API) has found the job's record. Usually, the job then
- * succeeds. But a record can exist and have failed, such as a payment with `"status": "declined"`.
+ * After a lost response, a lookup has found the job's record. Usually, the job then succeeds. But a record can exist
+ * and have failed, such as a payment with `"status": "declined"`.
  *
  * So an entry of `lookups` can have `rules`, which read the record as `success`, `fail` or `hold`. If none of its rules
  * matches, the API may still be working, and the job looks again later. By default, it is held after an hour.

@@ -1,8 +1,8 @@
 /**
- * A *lookup* is a GET that asks the API whether a call without a response has created its record. Suppose that an entry
- * of the upstream's `lookups` has `"key": "/reference"` and `"get": "/orders?reference={key}"`. For a job with the body
- * `{"reference": "A-17"}`, `findLookup` builds the path `/orders?reference=A-17`. `findRecord` then reads the response:
- * one record with that reference means `applied`, and an empty list means `absent`.
+ * Builds a lookup, and reads its response. Suppose that an entry of the upstream's `lookups` has `"key": "/reference"`
+ * and `"get": "/orders?reference={key}"`. For a job with the body `{"reference": "A-17"}`, `findLookup` builds the path
+ * `/orders?reference=A-17`. `findRecord` then reads the response: one record with that reference means `applied`, and
+ * an empty list means `absent`.
  *
  * A wrong `applied` loses a call, and a wrong `absent` doubles one. So any response that leaves room for a mistake is
  * `unclear`. `decide-lookup.ts` decides what follows for the job.

@@ -1,8 +1,7 @@
 /**
- * Sluice sends GETs of its own about a job: a *lookup* searches for its record, and a *poll* asks whether accepted work
- * is done. The API may refuse such a GET with a 401, or with a response that a rule reads as `stop`. This file writes
- * the job's error for that case, such as "the poll was answered 401: Invalid API key". Nothing else of that response is
- * stored.
+ * Sluice sends lookups and polls about a job. The API may refuse such a GET with a 401, or with a response that a rule
+ * reads as `stop`. This file writes the job's error for that case, such as "the poll was answered 401: Invalid API
+ * key". Nothing else of that response is stored.
  */
 
 import { storedPhrases } from '../../../../system/stored-phrases.ts';

@@ -41,7 +41,7 @@ export interface Successes {
   readonly lastToLeave: { readonly tookMs: number; readonly atMs: number };
   /** The longest success. It shrinks by 2% with each further one. */
   readonly longestMs: number;
-  /** When the last *overtaken* success ended. A call is overtaken if one that started clearly later has ended first. */
+  /** When the last overtaken success ended. */
   readonly overtakenAtMs: number;
 }
 

@@ -1,7 +1,7 @@
 /**
  * While an API is down, Sluice tests now and then whether it is back. If the upstream has an `outage.probe_path` such
- * as `/health`, that *probe* is a GET of the path, so that no job's call is risked. This file reads the result: a 5xx
- * or no response is `failed`, a 429 is `throttled`, and a 200 or even a 404 is `passed`.
+ * as `/health`, that probe is a GET of the path, so that no job's call is risked. This file reads the result: a 5xx or
+ * no response is `failed`, a 429 is `throttled`, and a 200 or even a 404 is `passed`.
  *
  * The GET borrows the lease of a waiting job, and its room in the rate limits. That job spends nothing, records no
  * attempt, and returns to its position in the queue.

@@ -1,8 +1,8 @@
 /**
  * A job has succeeded with a 200, but its body looks like an error: `{"ok": false, "error": "ratelimited"}`. This file
  * finds the API's own words for the error, and proposes a rule that the user can add to the upstream:
- * `{"status": "2xx", "body": {"/ok": false, "/error": "ratelimited"}, "then": "throttle"}`. Its input is the *signs*:
- * the members that look like an error (`suspect-signs.ts`).
+ * `{"status": "2xx", "body": {"/ok": false, "/error": "ratelimited"}, "then": "throttle"}`. Its input is the signs of
+ * failure (`suspect-signs.ts`).
  *
  * A rule names only what similar responses share, because reports group the jobs by their proposed rule. A rule that
  * throttles or stops also names the cause, so that it does not match the API's other errors. Such a rule repeats calls,

@@ -8,7 +8,7 @@
  * 2. `errorAtStart`: free text that begins like an error. Later words do not count, because the text can be a
  * transcript.
  * 3. `errorInValues`: XML, form fields or lines. They are parsed, and `suspect-signs.ts` searches them like JSON for a
- * *sign* of failure, such as `stat` with the value `fail`.
+ * sign of failure, such as `stat` with the value `fail`.
  */
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { storable } from '../../../../system/storable-text.ts';

@@ -3,8 +3,7 @@
  * default, ten different jobs must fail within 30 s. `begins` also has the cases in which ten would come too late. For
  * example, each POST without an idempotency key that gets a 502 is held for a person, so three of them are enough.
  *
- * Jobs with the same ordering key count as one *record*. Failures are counted for each *target* (an upstream, or one of
- * its accounts or partitions), and again for the *host* that several targets share.
+ * Failures are counted by record (evidence.ts): for each target, and again for its host.
  */
 import { usualOutageFailures } from '../../../model/definitions/definitions.ts';
 import { isUnavailable, refusalOf } from '../blame.ts';

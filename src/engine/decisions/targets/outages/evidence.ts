@@ -16,7 +16,7 @@ export interface Evidence {
   /** The last job that failed. */
   readonly lastJobId: string | null;
   /**
-   * An outage is only *suspected* if all its failed jobs are probably bad. This is when that began. The time is kept
+   * An outage is only suspected if all its failed jobs are probably bad. This is when that began. The time is kept
    * after the outage, so that the same jobs do not begin another.
    */
   readonly suspectedSinceMs: number | undefined;
@@ -78,8 +78,8 @@ export function witnessesOf(failures: readonly Failure[]): Failure[] {
 }
 
 /**
- * Whether jobs' own calls have failed, and not only Sluice's searches for their records (*lookups*). An API can answer
- * searches while its writes fail, so only the success of a call then ends the failures.
+ * Whether jobs' own calls have failed, and not only their lookups. An API can answer searches while its writes fail, so
+ * only the success of a call then ends the failures.
  */
 export function haveCallsFailed(failures: readonly Failure[] = []): boolean {
   return failures.some(({ isOfLookups }) => !isOfLookups);

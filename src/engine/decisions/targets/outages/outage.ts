@@ -1,8 +1,6 @@
 /**
- * The rule for outages. If several jobs fail with no success in between, their *target* is *down*: the upstream, or one
- * of its accounts or partitions. Its calls then pause until a *probe*, a single test call, succeeds. The failed jobs
- * are *excused*: they get their attempts back.
- * `outcome/give-up.ts` decides when a job gives up.
+ * The rule for outages. If several jobs fail with no success in between, their target is down. Its calls then pause
+ * until a probe succeeds. The failed jobs are excused (excuse.ts). `outcome/give-up.ts` decides when a job gives up.
  *
  *            failure             enough failures
  *       up ──────────► failing ──────────────────► down ──┐ a probe fails:
@@ -147,8 +145,8 @@ function continues({ outage, isProbing }: Level, call: Call): boolean {
 }
 
 /**
- * After an outage, only a few calls may be in flight (the *ramp*). If the API hangs again, ten would never fail
- * together. So it is enough that as many calls have failed as the ramp allows.
+ * After an outage, the ramp allows only a few calls in flight. If the API hangs again, ten would never fail together.
+ * So it is enough that as many calls have failed as the ramp allows.
  */
 function fillsRamp({ kind, ramp }: Level, { failures }: Outage): boolean {
   return kind !== 'host' && ramp !== null && failures.length >= ramp;

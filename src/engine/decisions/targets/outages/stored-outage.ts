@@ -1,7 +1,5 @@
 /**
- * Connects the pure rule for outages (`outage.ts`) to the rows of the table `targets`. A *target* is an upstream, or
- * one of its accounts or partitions. A *host* is the server that several targets share, and a *level* is either of the
- * two.
+ * Connects the pure rule for outages (`outage.ts`) to the rows of a target and its host in the table `targets`.
  *
  * After a 502, for example, `fail` reads the earlier failures from both rows, asks the rule, and changes the rows. If
  * the rule finds an outage, it also pauses the calls. `succeed` does the same after a success, which usually ends the
@@ -21,14 +19,13 @@ import { failureOf } from './evidence.ts';
 import { afterFailure, afterSuccess, type Level, maxSuspicionMs, noOutage, type Outage, type Step } from './outage.ts';
 
 /**
- * During an outage, single test calls (*probes*) check whether the API is back. With `outage.probe_path`, a probe is a
- * GET of that path. That path alone may be broken, so a real job is the probe after this time.
+ * During an outage, probes check whether the API is back. With `outage.probe_path`, a probe is a GET of that path. That
+ * path alone may be broken, so a real job is the probe after this time.
  */
 const longestPathProbingMs = 900_000;
 
 /**
- * A *host* is the server that several accounts share. It is probed again soon, because only some accounts may be
- * failing. Those accounts have their own, longer pauses.
+ * A host is probed again soon, because only some accounts may be failing. Those accounts have their own, longer pauses.
  */
 const longestHostCooldownMs = 1_000;
 
@@ -55,8 +52,8 @@ export function succeed(level: Target, call: Call): void {
   if (after.is === 'down') return;
   endProbing(level);
   if (!wasClosedByOutage(level)) return;
-  // Two kinds of call may start during the pause: a live call, for which an application waits, and the call of another
-  // job in a *small* outage, in which only the few failed jobs wait. Their success ends the pause.
+  // Two kinds of call may start during the pause: a live call, and the call of another job in a small outage, in which
+  // only the few failed jobs wait. Their success ends the pause.
   if (call.row.step === 'live' || before.isSmall) level.until = Math.min(level.until, call.admittedMs);
   // After an outage, `ramp` usually limits the calls in flight to 1, 2, 4 and so on. A small outage gets no such limit,
   // because slow calls of the bad jobs would take all those places.
@@ -129,8 +126,8 @@ function writeOutage(level: Target, outage: Outage): void {
  */
 function pause(level: Target, call: Call, holdsJobs: boolean): void {
   const backoff = holdsJobs ? costlyBackoffMs : backoffMs;
-  // A cooldown, as after a 429, is already running. It must not become a pause for an outage, because live calls, which
-  // an application sends through the gateway, may ignore such a pause.
+  // A cooldown, as after a 429, is already running. It must not become a pause for an outage, because live calls may
+  // ignore such a pause.
   if (waitAt(level, call.nowMs) === 'cooldown') return;
   // This call was claimed before the last pause ended. It is no probe, so its failure does not lengthen the pause.
   if (waitAt(level, call.admittedMs) === 'outage') return;
@@ -141,8 +138,8 @@ function pause(level: Target, call: Call, holdsJobs: boolean): void {
 }
 
 /**
- * An outage is only *suspected* if the failed jobs are probably bad themselves. It then expires after ten minutes
- * (outage.ts), and a pause must end by then. Returns the time that is left, or Infinity if there is no such end.
+ * A suspected outage expires after ten minutes (outage.ts), and a pause must end by then. Returns the time that is
+ * left, or Infinity if there is no such end.
  */
 function suspicionLeftMs({ memory: { doubtSinceMs: suspectedSinceMs } }: Target, { nowMs }: Call): number {
   if (suspectedSinceMs === undefined) return Infinity;
@@ -151,9 +148,9 @@ function suspicionLeftMs({ memory: { doubtSinceMs: suspectedSinceMs } }: Target,
 }
 
 /**
- * The pause that keeps the probes within the *budget*: the part of a rate limit that repeats may use. The budget earns
- * one call each `costMs`, so this waits until it has earned all `probes` since the outage began. The result is at most
- * half the outage's age, so a short outage keeps its usual backoff.
+ * The pause that keeps the probes within the budget of repeats (sql/windows/repeats.sql). The budget earns one call
+ * each `costMs`, so this waits until it has earned all `probes` since the outage began. The result is at most half the
+ * outage's age, so a short outage keeps its usual backoff.
  */
 function budgetPauseMs({ outage_since }: Target, { lane, row, nowMs, probeBudgets }: Call, probes: number): number {
   // The budget applies only if jobs are retried for a length of time (`retry.for_s`). It then also applies to a job

@@ -1,7 +1,6 @@
 /**
  * Some APIs queue what they cannot handle, so their calls get slower until they time out. `overload-rule.ts` finds how
- * many calls in flight such an API can take. This file connects that pure rule to the row of the *target*: the
- * upstream, or one of its accounts or partitions.
+ * many calls in flight such an API can take. This file connects that pure rule to the row of the target.
  *
  * It reads the rule's state from the row, passes each ended call to the rule, and writes the state back. If the limit
  * is 25, it sets `overload_in_flight` to 25, which all workers obey. The state expires after ten minutes in which no

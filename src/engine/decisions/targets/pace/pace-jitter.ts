@@ -7,8 +7,8 @@
  * them again. sql/targets/stated-pace.sql sets this *margin*. If refusals go on with the whole margin, there are two
  * cases:
  * - They are frequent or expensive. Then `pace-rate.ts` searches for another rate.
- * - They are rare and cheap. Then they count as random *noise*, and the margin is given up. If that brings more
- *   refusals, it returns.
+ * - They are rare and cheap. Then they count as random noise, and the margin is given up. If that brings more refusals,
+ *   it returns.
  *
  * The entry is `answerAsJitter` for a refusal, and `narrowGaps` for an accepted call. Both return the changed state.
  * Its `round` counts the accepted and the refused calls since the gaps last widened.
@@ -34,10 +34,7 @@ const step = 0.028;
  * So the refusals that a narrower margin provokes cost about half a percent of the quota.
  */
 const roundsPerStep = 4;
-/**
- * A *closure* lasts from a refused call until the API accepts a later one. A refusal is cheap if its closure is shorter
- * than three gaps plus half a second.
- */
+/** A refusal is cheap if its closure is shorter than three gaps plus half a second. */
 const cheapClosure = { gaps: 3, seconds: 0.5 };
 /**
  * Up to this many seconds of a round's closures are not blamed on the API. If Sluice stalls, it makes one call late,

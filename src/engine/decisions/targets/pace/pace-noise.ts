@@ -1,7 +1,6 @@
 /**
- * Some APIs refuse one call in five at random, however slowly the calls come. If each refusal lowered the *pace*, the
- * rate at which Sluice starts calls, a batch would crawl for nothing. This file tells such *noise* from a real limiter.
- * `pace-rule.ts` calls it as calls end.
+ * Some APIs refuse one call in five at random, however slowly the calls come. If each refusal lowered the pace, a batch
+ * would crawl for nothing. This file tells such *noise* from a real limiter. `pace-rule.ts` calls it as calls end.
  *
  * A new pace keeps doubling its rate (the state `slow_start`). A plain 503 does not pause the calls, so the pace can
  * afford to count some 503s before it slows down. There are two ways to recognise noise:
@@ -10,7 +9,7 @@
  *   (the state `testing_for_noise`). A limiter would refuse nothing there, so a refusal is noise.
  *
  * 429s cause no such sudden drop. They lower the rate in the usual steps, and prove noise if they still come at so low
- * a rate. A *round* lasts from one lowering of the rate to the next. `ceiling` is null until the first lowering.
+ * a rate. `ceiling` is null until the first lowering.
  */
 import { harshestFactor } from './pace-rate.ts';
 import {

@@ -1,10 +1,10 @@
 /**
- * A 503 without Retry-After can come from a rate limiter or from an outage. A limiter needs a slower *pace*, the rate
- * at which Sluice starts calls. An outage needs a pause. This file tells the two apart by the successes around the 503.
+ * A 503 without Retry-After can come from a rate limiter or from an outage. A limiter needs a slower pace. An outage
+ * needs a pause. This file tells the two apart by the successes around the 503.
  *
  * If a call has succeeded within the last 1.2 s, the API is up, and the 503 is a limiter's refusal. That *grace* is
  * longer under a slow pace. It is also longer if the API has recently answered only 503 for a while, as a limiter does
- * for the rest of its window. A *closure* lasts from a refused call until the API accepts a later one.
+ * for the rest of its window.
  */
 import { beginPace } from './pace-rate.ts';
 import { type Closure, isLearned, isSpaced, type Pace, type PaceEvent } from './pace-state.ts';

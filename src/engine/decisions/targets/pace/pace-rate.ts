@@ -1,12 +1,12 @@
 /**
  * Searches for the rate that an API accepts, if the user's limits state none or a wrong one. Without a stated rate, the
- * *pace* begins at 10 calls a second, and doubles until the first refusal (`slow_start`). Suppose that the API refuses
+ * pace begins at 10 calls a second, and doubles until the first refusal (`slow_start`). Suppose that the API refuses
  * calls at 40 a second, and has accepted 30. Its limit lies between the two, so the pace drops to about 34, and 40
  * becomes the *ceiling*. Accepted calls then raise the pace slowly (`tracking`).
  *
- * A *round* lasts from one lowering to the next. The rise from 34 back to 40 is spread over several times as many calls
- * as the last rounds had. So the rounds get longer, and each finds the limit more exactly. Above the ceiling, the pace
- * rises faster and faster, as in TCP CUBIC (RFC 9438).
+ * The rise from 34 back to 40 is spread over several times as many calls as the last rounds had
+ * (pace-rule.ts). So the rounds get longer, and each finds the limit more exactly. Above the ceiling, the pace rises
+ * faster and faster, as in TCP CUBIC (RFC 9438).
  *
  * The entries are `beginPace`, `raiseRate` and `lowerRate`. Read them first: the constants only tune their formulas.
  */

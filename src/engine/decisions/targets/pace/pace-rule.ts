@@ -1,7 +1,7 @@
 /**
- * The state machine of the *pace*: the rate at which Sluice starts calls to an API that refuses some with a 429 or 503.
- * For example, the fifth 429 in a row begins a pace, a later one lowers it, and each success raises it a little. Some
- * time after the last refusal, the pace is forgotten. `pace.ts` stores the result.
+ * The state machine of the pace, for an API that refuses some calls with a 429 or 503. For example, the fifth 429 in a
+ * row begins a pace, a later one lowers it, and each success raises it a little. Some time after the last refusal, the
+ * pace is forgotten. `pace.ts` stores the result.
  *
  * A *round* lasts from one lowering of the rate to the next.
  *
@@ -115,10 +115,7 @@ function refusal(pace: Pace): PaceStep {
   return { pace, verdict: 'refusal' };
 }
 
-/**
- * A refusal lowers the rate, unless it is tolerated or may be *noise*: random refusals that no lower rate prevents
- * (pace-noise.ts).
- */
+/** A refusal lowers the rate, unless it is tolerated or may be noise (pace-noise.ts). */
 function lowerOrTest(before: Pace, spaced: Spaced, event: PaceEvent): Pace {
   const state = event.kind === 'unavailable' ? count503(spaced) : spaced;
   const pace = { ...before, state };

@@ -1,6 +1,5 @@
 /**
- * The types of the *pace*: how fast Sluice starts calls to an API that has refused some with a 429 or 503. At a pace of
- * 20, calls start 50 ms apart.
+ * The types of the pace. At a pace of 20, calls start 50 ms apart.
  *
  * The usual course, if the user's rate limits state no rate: after five refusals in a row, the state goes from
  * `unpaced` to `slow_start`, where the rate keeps doubling. The next refusal lowers the rate, and `tracking` then keeps
@@ -24,7 +23,7 @@ type SlowStart = Spacing & { readonly is: 'slow_start'; readonly ceiling: null }
 /** A refusal lowers the rate, and accepted calls raise it slowly. */
 type Tracking = Spacing & { readonly is: 'tracking'; readonly ceiling: Ceiling };
 /**
- * Some APIs refuse calls at random, at any rate (*noise*). To find that out, this state keeps the rate so low that no
+ * Some APIs refuse calls at random, at any rate (noise). To find that out, this state keeps the rate so low that no
  * limiter would refuse a call. A refusal here is noise.
  */
 type TestingForNoise = Spacing & { readonly is: 'testing_for_noise'; readonly ceiling: Ceiling };

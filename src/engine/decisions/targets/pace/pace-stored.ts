@@ -1,8 +1,8 @@
 /**
- * The *pace* is the rate at which Sluice starts calls to an API that refuses some. All workers share it through a row
- * of the table `targets`. This file converts between that row and the `Pace` of `pace-state.ts`. A pace of 20 calls a
- * second that a 429 has set has `per_second` 20 and `pace_status` 429. Three more columns and the JSON in `memory.pace`
- * hold the rest. The row has no name of the state, so `readState` derives it from the numbers.
+ * All workers share a pace through a row of the table `targets`. This file converts between that row and the `Pace` of
+ * `pace-state.ts`. A pace of 20 calls a second that a 429 has set has `per_second` 20 and `pace_status` 429. Three more
+ * columns and the JSON in `memory.pace` hold the rest. The row has no name of the state, so `readState` derives it from
+ * the numbers.
  *
  * Stored rows outlast an upgrade, and sql/targets/memory.sql reads the JSON. So each stored name keeps its meaning,
  * even where the code has another one, such as `debt` for `excess`.

@@ -1,6 +1,6 @@
 /**
  * A single 429 is no reason to slow all calls down. This file decides how many refusals Sluice tolerates before it
- * begins or lowers a *pace*, the rate at which it starts calls.
+ * begins or lowers a pace.
  *
  * Each refusal adds 1 to the counter `excess`, and each accepted call subtracts the tolerated share. Without a pace,
  * that share is usually 1/19, and a pace begins when the counter exceeds 4. So five refusals in a row begin a pace, but
@@ -27,9 +27,7 @@ const toleratedIfCheap = 1 / 6;
  * that as soon as the pace is too fast.
  */
 const toleratedWhileMeasuring = 0.5;
-/**
- * *Noise* is random refusals that no lower rate prevents. Its share is a rough estimate, so 2.5 times it is tolerated.
- */
+/** The share of noise is a rough estimate, so 2.5 times it is tolerated. */
 const noiseMargin = 2.5;
 /**
  * Refusals come back faster than successes, so they can arrive in a bunch. To leave room for a bunch, accepted calls

@@ -1,7 +1,6 @@
 /**
- * If an API keeps refusing calls, Sluice spaces them at a rate that it learns: the *pace*. A refusal is a throttle such
- * as a 429, or a 503 while other calls succeed. Each *target* (an upstream, or one of its accounts or partitions) has
- * its own pace.
+ * If an API keeps refusing calls, Sluice learns a pace for them. A refusal is a throttle such as a 429, or a 503 while
+ * other calls succeed. Each target has its own pace.
  *
  * `adjustPace` runs when the outcomes of calls are written. It reads the pace from the target's row, passes each call
  * to the state machine (`pace-rule.ts`), and writes the pace back. If a 503 turns out to be a limiter's refusal, it
@@ -52,8 +51,8 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
     // `isOwnRefusal`: the job itself seems to be the cause, and not the rate.
     const step = nextPace(pace, event, isOwnRefusal(target, event.call, pace));
     pace = step.pace;
-    // *Jitter*: the call was refused only because it arrived too soon after a delayed one. The pause after it then has
-    // a backoff of its own (../cooldown.ts).
+    // Jitter: the call was refused only because it arrived too soon after a delayed one. The pause after it then has a
+    // backoff of its own (../cooldown.ts).
     event.call.isJitter = step.verdict === 'jitter';
     if (step.verdict !== 'no_refusal' && event.kind === 'unavailable') refused503s.push(event);
   }

@@ -3,17 +3,17 @@
  * `X-RateLimit-Remaining: 12` and `X-RateLimit-Reset: 30`, at most 12 more calls start in the next 30 s. If 0 remain,
  * all calls wait for the reset. Responses arrive in any order, so an older *report* must not replace a newer one.
  *
- * The report goes into the row of the *target*: the upstream, or one of its accounts or partitions. `Target` in
- * state.ts describes each column. quota-window.ts finds the time of the reset, and `callsAfterReset` how many calls may
- * follow it. sql/targets/quota.sql derives from the row how many calls may start now.
+ * The report goes into the row of the target. `Target` in state.ts describes each column. quota-window.ts finds the
+ * time of the reset, and `callsAfterReset` how many calls may follow it. sql/targets/quota.sql derives from the row how
+ * many calls may start now.
  */
 import type { QuotaLeft } from '../../outcome/quotas/rate-headers.ts';
 import { type Call, type QuotaMemory, startOf, type Target, type TokensLeft } from '../state.ts';
 import { guessedEndMs, type QuotaWindow, type Report, windowAfter } from './quota-window.ts';
 
 /**
- * A call is *admitted* when a worker claims its job, and leaves at most this much later. So two calls that were
- * admitted within this time can reach the API in either order.
+ * A call leaves at most this long after its admission. So two calls that were admitted within this time can reach the
+ * API in either order.
  */
 const maxPermitMs = 1_000;
 /**

@@ -1,6 +1,5 @@
 /**
- * Lets a *live call* use the pipeline of a job's attempt. A live call is a request that an application sends through
- * Sluice's gateway, and whose response it awaits.
+ * Lets a live call use the pipeline of a job's attempt.
  *
  * The caller (`live/attempt.ts`) supplies the request. `decideSettlement` classifies the response as it does for a job,
  * so a 429 begins a cooldown too. But the response is not stored, and a lost one leads to no search for its record.

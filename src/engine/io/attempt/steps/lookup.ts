@@ -2,7 +2,7 @@
  * Asks an API whether a job's earlier call has taken effect, instead of sending that call again.
  *
  * Suppose that `POST /orders` for the reference `A-17` has timed out, at an API without idempotency keys. A repeat
- * could create a second order. So the worker sends a *lookup*, such as `GET /orders?reference=A-17`. An entry of the
+ * could create a second order. So the worker sends a lookup, such as `GET /orders?reference=A-17`. An entry of the
  * upstream's `lookups` describes that request. `decideLookup` says what the response means for the job. If it finds the
  * order, the order is stored as the job's answer.
  */

@@ -1,9 +1,9 @@
 /**
- * Builds one bulk call (a *pack*) from several jobs, and reads its response into an outcome for each job.
+ * Builds one pack from several jobs, and reads its response into an outcome for each job.
  *
  * For example, three jobs each have a body with one element in `records`. The worker sends one POST with all three
- * elements, and takes its path and headers from the first job (the *leader*). `decidePack` then finds each job's result
- * in the response. If a `follow` rule matches instead, the API does the work later, and the jobs will poll for it.
+ * elements, and takes its path and headers from the leader. `decidePack` then finds each job's result in the response.
+ * If a `follow` rule matches instead, the API does the work later, and the jobs will poll for it.
  */
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
 import { acceptPack, decidePack, refuseLateRepeat } from '../../../decisions/packs/decide-pack.ts';

@@ -1,5 +1,5 @@
 /**
- * Asks an API whether it has finished the work (the *operation*) that it accepted from a job earlier.
+ * Asks an API whether it has finished the operation that it accepted from a job earlier.
  *
  * For example, the job's POST got a 202 with the task number 7, so the worker now sends `GET /tasks/7`. If a rule of
  * the upstream's `follow` matches, such as one for `"status": "succeeded"`, this response counts as the result of the

@@ -1,9 +1,9 @@
 /**
  * Tests whether an API is back after an outage, without risking the call of a job.
  *
- * If the upstream has an `outage.probe_path` such as `/health`, the worker sends a GET of that path (a *probe*). Each
- * request needs a lease, so the claim leases a waiting job for the probe, but the job's own call is not sent.
- * `decidePathProbe` says what the response means.
+ * If the upstream has an `outage.probe_path` such as `/health`, the worker probes with a GET of that path. Each request
+ * needs a lease, so the claim leases a waiting job for the probe, but the job's own call is not sent. `decidePathProbe`
+ * says what the response means.
  */
 
 import { decidePathProbe } from '../../../decisions/outcome/outages/path-probe.ts';

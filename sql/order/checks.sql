@@ -5,6 +5,7 @@
 -- lock of the key, but a large submission may hold that lock. So the transaction that ends job 1 does not wait. It
 -- inserts a check into `order_checks`, which says "see at `due_at` whether this key's next job can start". fn.settle,
 -- which stores the outcomes of calls, runs its own checks if their keys are not locked. The next claim runs the others.
+-- The last job of a key leaves no check, if it can lock that key (fn.leave_order).
 
 create function fn.ask_for_checks(p_orders uuid[]) returns void language plpgsql strict as $$
 begin

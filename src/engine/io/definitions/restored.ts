@@ -13,6 +13,8 @@ const unfinishedJobs = [
   { table: 'running_jobs', key: ['job_id'], condition: 'true' },
   { table: 'parked_jobs', key: ['job_id'], condition: "state <> 'held'" },
   { table: 'ready_jobs', key: ['lane_id', 'rank', 'seq'], condition: 'true' },
+  // A retry of an earlier job can block a ready job again meanwhile.
+  { table: 'parked_jobs', key: ['job_id'], condition: "state <> 'held' and not outcome_unknown" },
 ];
 
 /**
@@ -26,15 +28,20 @@ export async function noticeRestore(database: Database, byHand: boolean): Promis
 
 /** Counts by upstream the jobs that a resume could apply twice. It stops once it has found `max`. */
 export async function countRiskyRepeats(database: Database, max: number): Promise<Map<string, number>> {
-  const counts = new Map<string, number>();
-  let found = 0;
+  const upstreams = new Map<string, string>();
   for await (const jobIds of listUnfinished(database)) {
-    const jobs = await database.query<{ upstream: string }>(`select upstream from ${fn}.risky_repeats($1)`, [jobIds]);
-    for (const { upstream } of jobs) counts.set(upstream, (counts.get(upstream) ?? 0) + 1);
-    found += jobs.length;
-    if (found >= max) break;
+    const jobs = await database.query<{ id: string; upstream: string }>(
+      `select id, upstream from ${fn}.risky_repeats($1)`,
+      [jobIds],
+    );
+    for (const { id, upstream } of jobs) upstreams.set(id, upstream);
+    if (upstreams.size >= max) break;
   }
-  return counts;
+  return new Map(
+    Map.groupBy(upstreams.values(), (name) => name)
+      .entries()
+      .map(([name, jobs]) => [name, jobs.length]),
+  );
 }
 
 /**
@@ -53,6 +60,7 @@ export async function resumeRestored(database: Database): Promise<void> {
   await database.query(`select ${fn}.resume_restored()`);
 }
 
+/** A job can come twice. */
 async function* listUnfinished(database: Database): AsyncGenerator<string[]> {
   for (const { table, key, condition } of unfinishedJobs) {
     const select = `select job_id as id, ${key} from sluice.${table} where ${condition}`;

@@ -1,6 +1,6 @@
 /** A resume after a restore asks before it repeats a call that could take effect twice. */
 import t, { type Test } from 'tap';
-import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
+import { assumeLostCalls, noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { assertInvariants } from '../../../../support/invariants.ts';
 import { created, listing, lookup, order, useLookedUpJobs } from '../../../../support/looked-up-jobs.ts';
@@ -29,7 +29,7 @@ async function setup(t: Test, upstream = {}) {
 t.test('a resume needs a choice if a job could take effect twice, and `send` repeats as it is', async (t) => {
   const s = await setup(t);
   await s.putUpstream('careful', { base_url: 'https://careful.example.test', on_unknown: 'hold' });
-  await s.add(...orders('ab'), { idempotency_key: 'c', upstream: 'careful', method: 'GET' });
+  await s.add(...orders('ab', { ordering_key: 'one' }), { idempotency_key: 'c', upstream: 'careful', method: 'GET' });
   t.equal((await s.resume()).status, 200, 'without a pause, there is nothing to choose');
   await s.restore();
   const { status, body } = await s.resume();
@@ -37,7 +37,7 @@ t.test('a resume needs a choice if a job could take effect twice, and `send` rep
   t.match(body.detail, /^3 unfinished jobs .* 2 at "api", 1 at "careful".*"check".*"send"/);
   t.same(await s.names(created), [], 'the pause stays');
   t.equal((await s.resume('send')).status, 200);
-  t.same((await s.names(created)).sort(), ['a', 'b', 'c']);
+  t.same((await s.drain(created)).sort(), ['a', 'b', 'c']);
   t.equal(await s.count('attempts'), 3);
 });
 
@@ -137,6 +137,19 @@ t.test('a retry during the pause does not make an old key young', async (t) => {
   await s.act('a', 'retry');
   await s.check();
   t.same(await s.states(), { held: 'a' });
+});
+
+t.test('a job that a retry blocks again during the check is checked too', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(...orders('ab', { ordering_key: 'one' }));
+  await s.work(response(422));
+  await s.restore();
+  const query = async (text, values) => {
+    if (text.includes('sluice.ready_jobs')) await s.act('a', 'retry');
+    return s.database.query(text, values);
+  };
+  await assumeLostCalls({ query }, true);
+  t.same(await s.states(), { held: 'ab' });
 });
 
 t.test('a FIFO queue keeps its order through lookups', async (t) => {

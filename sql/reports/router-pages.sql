@@ -10,8 +10,8 @@ create function fn.is_error_page(a sluice.attempts) returns boolean language sql
   select (a.status in (400, 404, 409, 410, 422) and a.content_type like 'text/%') is true
 $$;
 
--- Whether the 404 page of p_call is one of many in a row, after a success. null: it is not. Otherwise
--- {"has_own_pages": true} if the upstream has also sent error pages outside such a row, and else false.
+-- Whether the 404 page of p_call is part of a streak of such pages, after a success. null: it is not. Otherwise, the
+-- member `has_own_pages` of the result says whether the upstream has also sent error pages outside such a streak.
 -- It reads the calls of the jobs around p_call, whose ids ascend with time, and the latest errors before them.
 create function fn.outage_of_pages(p_call sluice.attempts, p_upstream text) returns jsonb language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$

@@ -8,7 +8,7 @@
 -- - A target is *full* if its responses have filled their memory in this worker (src/engine/worker/answer-memory.ts).
 --   This worker then takes none of its jobs, but other workers may.
 --
--- The claim begins with fn.slot_shares_of, which counts the slots that are left. For each lane, fn.jobs_within_share
+-- Each visit begins with fn.slot_shares_of, which counts the slots that are left. For each lane, fn.jobs_within_share
 -- says how many jobs it may start, and fn.use_share subtracts them. The last two functions serve the third rule.
 
 -- The slots that the lanes of one tenant (f) in one queue and upstream (m) may still get. c has what the worker has

@@ -20,7 +20,7 @@ export async function findRefusedProblems(database: Database, batch: Batch): Pro
   const { rejected, conflict } = batch.counts;
   const groups = await readRefusedGroups(database, batch, ofPoll);
   return groups.map(({ verdict, items, resubmitted, field, message, has_one_message, code, index, step }) => {
-    // The further sentences of a conflict's message are its step.
+    // The title has only the first sentence of a conflict's message, because its step replaces the others.
     const what =
       verdict === 'conflict'
         ? `in conflict${quote(message.split(/[;.] /)[0]!)}`

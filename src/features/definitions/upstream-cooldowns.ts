@@ -18,7 +18,7 @@ export interface UpstreamCooldown {
   readonly at: Date;
 }
 
-/** The cooldowns of one upstream. Each of its partitions may have one. */
+/** The most cooldowns that one upstream shows. Each of its partitions may have one. */
 const maxShown = 1_000;
 
 /** For each upstream, the cooldown that ends last comes first. */

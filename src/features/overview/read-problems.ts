@@ -29,7 +29,7 @@ export async function readProblems({ database, snapshots, processLevels }: Probl
   const { snapshot: stored, error } = await snapshots.latest();
   const own = databaseObstacles(database, fullDiskNoticeMs);
   if (stored === undefined) return { snapshot: undefined, error, problems: databaseProblems(error) };
-  // The number of this process may be stored already, or not yet.
+  // The stored count may or may not include the unwritten outcomes of this process.
   const outcomes = Math.max(stored.unwritten, processLevels().unwritten);
   if (outcomes > 0) own.push({ ...ofService, is: 'outcomes_unwritten', outcomes });
   const snapshot = { ...stored, obstacles: [...withoutIdleOutages(stored, timeOfRead(stored)), ...own] };

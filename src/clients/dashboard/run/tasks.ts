@@ -8,14 +8,14 @@ import type { Objection } from '../../spreadsheet/objections/objection.ts';
 import type { Dialect, Row } from '../../spreadsheet/table/table.ts';
 import type { ApiRecord } from '../held/read-export.ts';
 
-/** The form, as it was typed. An empty text leaves the choice to the reader. */
+/** The form, as it was typed. Its fields stand for the options of `sluice run` with like names. An empty text leaves the choice to the reader. */
 export interface Settings {
   readonly upstream: string;
   readonly method: NonNullable<LineDefaults['method']>;
   readonly path: string;
   readonly body: string;
   readonly empty: '' | EmptyMode;
-  /** One on each line. */
+  /** The columns to add from the answers, one on each line. */
   readonly add: string;
   readonly headers: string;
   readonly account: string;
@@ -63,7 +63,7 @@ export interface Preview {
   /** Such as the rows that are not sent, with the reason. */
   readonly notes: readonly Sentence[];
   readonly objections: readonly Objection[];
-  /** The first that will be sent. */
+  /** The first requests that will be sent. */
   readonly requests: readonly string[];
   readonly seconds: number | undefined;
 }
@@ -105,6 +105,7 @@ export interface Step {
   readonly share?: number;
 }
 
+/** The page's message to its worker. */
 export interface Order<Name extends keyof Tasks = keyof Tasks> {
   readonly name: Name;
   readonly input: Parameters<Tasks[Name]>[0];

@@ -18,6 +18,6 @@ export function durationMs(text: string | null): number | null {
     ms += Number(amount) * unitMs;
     length += part.length;
   }
-  // 1.1 × 1000 is slightly more than 1100 as a double.
+  // 2.007 × 1000 is slightly more than 2007 as a double.
   return length > 0 && length === text?.length ? Math.ceil(Number(ms.toFixed(6))) : null;
 }

@@ -28,16 +28,16 @@ export function failureOf(target: Target, call: Call): Failure {
   const { jobId, laneId, lane, nowMs, row } = call;
   const first = call.firstRefusals?.failure ?? refusalOf(call);
   // A job that is to blame gets back only what it has spent since the last success.
-  const sinceSuccess = memory.failures?.find((each) => each.jobId === jobId)?.firstCall ?? call.calls + 1;
-  const firstCall =
-    isOnlyCall(call) || spendsInOutage(target, call) ? null : blame === 'sure' ? sinceSuccess : first.number;
+  const firstSinceSuccess = memory.failures?.find((each) => each.jobId === jobId)?.firstCall ?? call.calls + 1;
+  const refundsFrom = blame === 'sure' ? firstSinceSuccess : first.number;
+  const getsRefund = !isOnlyCall(call) && !spendsInOutage(target, call);
   const { next, isOfRun } = row;
   return {
     jobId,
     record: recordOf(call),
     laneId,
     scope: lane.scope,
-    firstCall,
+    firstCall: getsRefund ? refundsFrom : null,
     firstMs: first.admittedMs,
     lastMs: nowMs,
     hasEnded: next.kind === 'done' || (next.kind === 'scheduled' && next.isOvertime === true),

@@ -5,7 +5,7 @@
  *
  * Such a limit refuses a call whenever the same number of calls is in flight, whether they left together or spaced. It
  * also accepts none until one of them has ended. A limit on the rate does neither. The calls in flight at a refusal are
- * counted as they end, during the closure.
+ * counted as they end, until the API accepts a later call (`Closure`).
  */
 import { beginPace } from './pace-rate.ts';
 import {

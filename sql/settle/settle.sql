@@ -123,7 +123,8 @@ begin
 end $$;
 
 -- Stores the outcomes that came after their lease had ended (late-outcomes.sql), and the long bodies. It then erases
--- those that quote an erased job (../erasure/later-writes.sql). Returns p_settled, and the jobs of an earlier settle.
+-- those that quote an erased job (../erasure/later-writes.sql). Returns p_settled, plus the jobs whose outcome an
+-- earlier settle has already stored.
 create function fn.store_late_and_long(
   p_worker uuid, p_outcomes fn.outcome[], p_bodies bytea[], p_settled uuid[], p_pack_mates uuid[]
 ) returns uuid[] language plpgsql as $$

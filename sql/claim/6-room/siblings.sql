@@ -2,7 +2,7 @@
 -- account 100 calls a minute, and the account `acme` has a backlog in the queues `mail` and `reports`. These two lanes
 -- are *siblings*: they charge the same window. A claim serves them separately, so `mail` could take every call that
 -- becomes free. But if `mail` has had 20 calls more, fn.serve_lane first sets 20 aside for `reports`. That difference
--- is a lead of 0.2. It comes from the window's column `turns`.
+-- is a *lead* of 0.2. It comes from the window's column `turns`.
 --
 -- A sibling that can use its quota at once gets it as `saved`. A *spaced* sibling sends one call at a time, because it
 -- is FIFO or has a pace. It joins the `waiters`, for which fn.keep_room keeps only as much as they can use

@@ -54,7 +54,7 @@ begin
 
     -- 2. Stop at the first job that does not fit.
     fits := not fn.must_book(room, p_gate) and fn.windows_admit(room.free, taken, price.costs);
-    if not fits and p_gate.horizon_us is not null then
+    if not fits and p_gate.horizon_us is not null then  -- bookings.sql
       room := fn.find_later_start(room, p_gate, job, price.costs, taken, cardinality(picks), p_now_us);
       fits := fn.keeps_booking(room.booking, p_gate, p_allowance, cardinality(picks));
     end if;
@@ -63,7 +63,7 @@ begin
     exit when fits is not true;
 
     -- 3. Pick the job, and count its cost.
-    if has_packs then
+    if has_packs then  -- packs.sql
       pack := fn.pack_led_by(job, search, price, p_gate, p_allowance, room, taken, p_now_us);
       price := pack.price;
     end if;

@@ -27,7 +27,7 @@ const memoryOwner = '/worker';
  *     waiting ───────────────────┘
  */
 type CallState =
-  /** It was claimed before a slot was free, and waits for one. */
+  /** It was claimed before a slot was free, and waits for one. A follower waits for the call before it. */
   | { readonly is: 'prefetched' }
   /** It was claimed for a free slot, and is about to get it. */
   | { readonly is: 'waiting'; readonly mark: Mark | null }

@@ -55,6 +55,7 @@ function needsRebuild({ idempotency_key: key, verdict }: BatchItem, planned: str
 /** The row under its stored key, with the reference that such a key had in the plan (`lineOf` in plan-submission.ts). */
 function rebuildLine(row: KeyedItem, stored: BatchItem): string {
   const key = stored.idempotency_key!;
+  if (key === row.key) return row.text;
   const wasKeptBack = plannedEntry(key) !== undefined;
   const isKeyOfOtherRequest = withoutSuffixes(key) !== row.key;
   const earlierJob = isKeyOfOtherRequest && stored.job_id !== null ? { duplicate_of: stored.job_id } : {};

@@ -275,7 +275,7 @@ export interface Token {
   quietUntilMs: number | null;
 }
 
-/** This is a lane of the settled calls, with the settings of its upstream. */
+/** A lane of the settled calls, with the settings of its upstream. */
 export interface Lane {
   readonly id: number;
   readonly upstream: string;

@@ -1,7 +1,8 @@
 /**
  * Stores submitted items as jobs, in one intake. The number of statements does not grow with the items.
  *
- * Do not reorder the stages of `storeItems`. Their order is the lock order of all intakes, which prevents deadlocks: queues and
+ * Do not reorder the stages of `storeItems`, `lockEarlierJobs` and `sendRows`.
+ * Their order is the lock order of all intakes, which prevents deadlocks: queues and
  * upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the batch, jobs that are superseded,
  * batches that are renewed.
  * A plain batch usually needs two round trips: one for steps 1 and 2, and one for steps 3 and 4.

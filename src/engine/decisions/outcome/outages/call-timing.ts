@@ -41,7 +41,7 @@ export interface Successes {
   readonly lastToLeave: { readonly tookMs: number; readonly atMs: number };
   /** The longest success. It shrinks by 2% with each further one. */
   readonly longestMs: number;
-  /** When the last overtaken success ended. */
+  /** When the last success ended that a call with a clearly later start had passed. */
   readonly overtakenAtMs: number;
 }
 

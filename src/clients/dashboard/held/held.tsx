@@ -54,9 +54,10 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
   const group = useRef(new Map<string, Set<string>>());
   const polled = usePolled('/v1/jobs', { ...filter, state }, () => readHeld(filter, group.current));
   const first = polled.data?.[0]?.job_id;
-  // A reload needs an example that is still undecided.
+  // A reload needs an example that is still undecided. The effect runs late, so the visitor may have left by then.
   useEffect(() => {
-    if (filter.like_job && first) history.replaceState(null, '', link('held', null, { ...filter, like_job: first }));
+    const address = link('held', null, { ...filter, like_job: first });
+    if (filter.like_job && first && location.hash.startsWith(link('held'))) history.replaceState(null, '', address);
   }, [first, filter]);
   const answers = useAnswers();
   return (

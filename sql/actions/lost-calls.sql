@@ -15,6 +15,7 @@ declare
   taken fn.waiting_job[];
   job fn.waiting_job;
   v_job sluice.jobs;
+  is_covered boolean;
   ready fn.waiting_job[];
   later fn.waiting_job[];
 begin
@@ -43,12 +44,13 @@ begin
     job.first_sent_at := coalesce(job.first_sent_at, p_began);
     job.outcome_unknown := true;
     job.is_blocked := nth <= cardinality(parked) and job.eligible_at is null;
-    if not (p_trusts_keys and fn.is_covered_by_key(v_job, job.first_sent_at, v_now)) then
+    is_covered := p_trusts_keys and fn.is_covered_by_key(v_job, job.first_sent_at, v_now);
+    if not is_covered then
       job.asks_first := fn.has_lookup(v_job, job.first_sent_at);
       update sluice.jobs j set asks_first = job.asks_first, sealed_pack = null
        where j.id = job.job_id and (job.asks_first or j.asks_first or j.sealed_pack is not null);
     end if;
-    if not job.asks_first then  -- held; null: its key lets it go
+    if not is_covered and not job.asks_first then  -- held
       job.reason := 'outcome_unknown';
       job.cause := fn.cause(job.job_id, job.reason, null, k_error);
       job.is_blocked := false;

@@ -3,7 +3,7 @@
 import { expireBusyWorkers } from '../../engine/io/claim/leases.ts';
 import {
   assumeLostCalls,
-  countRiskyRepeats,
+  findRiskyRepeats,
   noticeRestore,
   resumeRestored,
 } from '../../engine/io/definitions/restored.ts';
@@ -43,7 +43,7 @@ export async function resumeService(
   mayIgnoreKeys = false,
 ): Promise<void> {
   if (!(await noticeRestore(database, false))) return;
-  if (unfinished === undefined) requireNoRisk(await countRiskyRepeats(database, maxCountedJobs));
+  if (unfinished === undefined) requireNoRisk(await findRiskyRepeats(database, maxCountedJobs));
   if (unfinished === 'check') {
     // A job that a worker of the backup had not started yet would later return to its queue unchecked.
     while ((await expireBusyWorkers(database)) > 0) await reap({ database, clock, mayIgnoreKeys });
@@ -53,10 +53,12 @@ export async function resumeService(
   notifyWorkers?.();
 }
 
-function requireNoRisk(jobsByUpstream: ReadonlyMap<string, number>): void {
-  const total = jobsByUpstream.values().reduce((sum, jobs) => sum + jobs, 0);
+/** @param upstreams one for each job */
+function requireNoRisk(upstreams: readonly string[]): void {
+  const total = upstreams.length;
   if (total === 0) return;
-  const named = [...jobsByUpstream].toSorted(([, a], [, b]) => b - a).map(([name, jobs]) => `${jobs} at "${name}"`);
+  const groups = [...Map.groupBy(upstreams, (name) => name).values()].toSorted((a, b) => b.length - a.length);
+  const named = groups.map((jobs) => `${jobs.length} at "${jobs[0]}"`);
   const list = named.slice(0, maxNamedUpstreams).join(', ') + (named.length > maxNamedUpstreams ? ', …' : '');
   throw new ProblemError(
     'conflict',

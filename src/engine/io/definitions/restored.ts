@@ -26,8 +26,8 @@ export async function noticeRestore(database: Database, byHand: boolean): Promis
   return row!.paused;
 }
 
-/** Counts by upstream the jobs that a resume could apply twice. It stops once it has found `max`. */
-export async function countRiskyRepeats(database: Database, max: number): Promise<Map<string, number>> {
+/** The upstream of each job that a resume could apply twice. It stops once it has found `max`. */
+export async function findRiskyRepeats(database: Database, max: number): Promise<string[]> {
   const upstreams = new Map<string, string>();
   for await (const jobIds of listUnfinished(database)) {
     const jobs = await database.query<{ id: string; upstream: string }>(
@@ -37,11 +37,7 @@ export async function countRiskyRepeats(database: Database, max: number): Promis
     for (const { id, upstream } of jobs) upstreams.set(id, upstream);
     if (upstreams.size >= max) break;
   }
-  return new Map(
-    Map.groupBy(upstreams.values(), (name) => name)
-      .entries()
-      .map(([name, jobs]) => [name, jobs.length]),
-  );
+  return [...upstreams.values()];
 }
 
 /**

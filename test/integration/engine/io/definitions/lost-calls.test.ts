@@ -1,6 +1,7 @@
 /** A resume after a restore asks before it repeats a call that could take effect twice. */
 import t, { type Test } from 'tap';
 import { assumeLostCalls, noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
+import { callbackKeyPrefix } from '../../../../../src/engine/model/jobs/callback.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { assertInvariants } from '../../../../support/invariants.ts';
 import { created, listing, lookup, order, useLookedUpJobs } from '../../../../support/looked-up-jobs.ts';
@@ -53,6 +54,23 @@ t.test('jobs that are safe to repeat, or not due, need no choice and get no chec
   t.equal((await s.resume()).status, 200);
   await s.check();
   t.equal(await s.count('attempts'), 0);
+});
+
+t.test('a callback and a job that follows an operation need no choice, but a PUT in a pack does', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(...orders('ab'));
+  await s.restore();
+  const change = (name, set) => s.database.query(`update sluice.jobs set ${set} where id = $1`, [s.ids.get(name)]);
+  await change('a', `operation = '{}'`);
+  t.match((await s.resume()).body.detail, /^1 unfinished job /);
+  await change('b', `key_source = 'derived', idempotency_key = '${callbackKeyPrefix}b'`);
+  await s.database.query(`update sluice.idempotency_keys set key = $1 where key = 'b'`, [`${callbackKeyPrefix}b`]);
+  t.equal((await s.resume()).status, 200);
+
+  await s.define({}, { method: 'PUT' });
+  await s.add(...elements('c', { method: 'PUT' }));
+  await s.restore();
+  t.equal((await s.resume()).status, 409);
 });
 
 t.test('a check finds the records that exist, also of jobs from the pause, and sends only the others', async (t) => {

@@ -19,33 +19,34 @@ const npmEchoMs = 1_000;
 
 const environmentHelp = `
 Environment:
-  DATABASE_URL               PostgreSQL 14 or newer to use (an embedded one)
+  DATABASE_URL               URL of your PostgreSQL, version 14 or newer (an embedded one)
   SLUICE_DIRECT_URL          the same database without the connection pooler, for migrations and notifications
   SLUICE_DATA_DIR            data directory of the embedded PostgreSQL (./.sluice)
-  HOST, PORT                 where to listen (127.0.0.1, 3000); PORT=0 picks a free port
+  HOST                       address to listen on (127.0.0.1)
+  PORT                       port to listen on; 0 picks a free port and logs it (3000)
   SLUICE_CONFIG              file of upstreams, rate limits and queues (./sluice.json or ./sluice.yaml if present)
   SLUICE_SECRETS             environment variables that headers and credentials may use, separated by commas
   SLUICE_ENCRYPTION_KEYS     keys for stored credentials, each 32 bytes in base64, separated by commas; the first
                              one encrypts (with the embedded PostgreSQL: a key in the data directory)
-  SLUICE_ROLES               api, worker or both (api,worker)
-  SLUICE_ADMIN_KEY           key with all scopes; required unless HOST is a loopback address
-  SLUICE_CALLBACK_SECRET     signs the callbacks of batches (whsec_…); required for callbacks
-  SLUICE_CONCURRENCY         worker slots (32)
-  SLUICE_LIVE_CALLS          live calls that are open at once; one tenant gets half of them (2048)
-  SLUICE_LIVE_BODY_MIB       largest request body of a live call (32)
-  SLUICE_LEASE_SECONDS       lease length (30)
+  SLUICE_ROLES               the parts that this process runs: api, worker or both (api,worker)
+  SLUICE_ADMIN_KEY           API key with all scopes; required unless HOST is a loopback address
+  SLUICE_CALLBACK_SECRET     signs the callbacks of batches, which need it: whsec_ and 16 to 64 random bytes in base64
+  SLUICE_CONCURRENCY         worker slots: the most calls of jobs that this process makes at once (32)
+  SLUICE_LIVE_CALLS          live calls in this process, waiting or in flight; one tenant gets half of them (2048)
+  SLUICE_LIVE_BODY_MIB       largest request body of a live call, in MiB (32)
+  SLUICE_LEASE_SECONDS       how long the jobs of a crashed worker wait before another worker takes them (30)
   SLUICE_SHUTDOWN_SECONDS    how long SIGTERM waits for calls in flight (25)
-  SLUICE_POOL_MAX            PostgreSQL connections, not counting one for notifications (10)
-  SLUICE_RETENTION_DAYS      how long ended batches and jobs are kept; a key that comes again renews its batch (30)
-  SLUICE_KEY_RETENTION_DAYS  how long keys and receipts are kept after their job ended (as jobs, but at least 7)
-  SLUICE_ERASE_AFTER_DAYS    erase a job's request and answers this long after it ended (never)
+  SLUICE_POOL_MAX            the most PostgreSQL connections, not counting one for notifications (10)
+  SLUICE_RETENTION_DAYS      how long a batch is kept after its last job ended or one of its keys was submitted again (30)
+  SLUICE_KEY_RETENTION_DAYS  the same for idempotency keys and receipts (as SLUICE_RETENTION_DAYS, but at least 7)
+  SLUICE_ERASE_AFTER_DAYS    erase a job's request and answers this long after it ended or was dismissed; 0: at once (never)
   SLUICE_INTAKE_PER_MINUTE   most submissions per minute from one key or address, for each process (no limit)
-  SLUICE_SHED_DELAY_MS       delay of the event loop above which expensive requests are refused (2000); 0: never
+  SLUICE_SHED_DELAY_MS       delay of the event loop above which expensive requests are refused; 0: never (2000)
   SLUICE_RESTORED            1: the database was restored, so make no calls until POST /admin/resume (0)
-  SLUICE_CELL                number of this cell (0 to 255), which ends the ids of its batches and jobs (0)
+  SLUICE_CELL                number of this database cell, which ends the ids of its batches and jobs (0)
   LOG_LEVEL                  fatal, error, warn, info, debug, trace or silent (info)
-  OTEL_EXPORTER_OTLP_ENDPOINT  URL of the OpenTelemetry collector that receives traces (none)
-  HTTPS_PROXY, HTTP_PROXY    proxy for calls to https and http upstreams (none); NO_PROXY lists the exceptions
+  OTEL_EXPORTER_OTLP_ENDPOINT  URL of the OpenTelemetry collector that receives traces
+  HTTPS_PROXY, HTTP_PROXY    proxy for calls to https and http upstreams; NO_PROXY lists the exceptions
 
 To read a value from a file, set DATABASE_URL_FILE, SLUICE_DIRECT_URL_FILE, SLUICE_ADMIN_KEY_FILE, SLUICE_ENCRYPTION_KEYS_FILE
 or SLUICE_CALLBACK_SECRET_FILE to its path. NAME_FILE also works for each name in SLUICE_SECRETS.`;

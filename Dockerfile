@@ -1,5 +1,5 @@
 # The service without an embedded PostgreSQL: set DATABASE_URL. It listens on all addresses, so set SLUICE_ADMIN_KEY too.
-FROM node:26-bookworm-slim AS build
+FROM node:26-trixie-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 # Scripts would build, and the sources are not here yet.
@@ -17,7 +17,7 @@ COPY presets presets
 # COPY keeps the modes of the clone, which a umask such as 027 closes to the service's user.
 RUN chmod -R a+rX package.json LICENSE dist drizzle presets sql
 
-FROM node:26-bookworm-slim
+FROM node:26-trixie-slim
 WORKDIR /app
 ENV NODE_ENV=production HOST=0.0.0.0 PORT=3000
 COPY --from=build /app/node_modules node_modules

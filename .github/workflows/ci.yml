@@ -18,7 +18,7 @@ jobs:
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
     # The network tests create namespaces, mount a file and turn on forwarding, which only a privileged container may do.
     container:
-      # The Dockerfile's Node.
+      # .ci/run installs the packages of Debian 12, such as PostgreSQL 15.
       image: node:26-bookworm
       options: --init --privileged
     steps:

@@ -22,7 +22,7 @@ const upstreamNotes: FieldNotes = {
   packs: { page: 'packs.md' },
   'packs.results.rules.body': condition,
   on_unknown: { page: 'responses.md' },
-  outage: { page: 'retries.md' },
+  outage: { default: 'on', page: 'retries.md' },
   lookups: { page: 'lookups.md' },
   'lookups.body': condition,
   'lookups.rules.body': condition,

@@ -88,7 +88,7 @@ function isFilledObject(value: unknown): boolean {
 function splitDefault(field: Schema): { meaning: string; statedDefault: string | undefined } {
   const description = field.description ?? listCases(field).find((each) => each.description)?.description;
   if (description === undefined) throw new Error(`a field has no description: ${JSON.stringify(field)}`);
-  const [, before, statedDefault] = /^(.+)\. Default: ([^.]{1,40})$/.exec(description) ?? [];
+  const [, before, statedDefault] = /^(.+)\. Default: ([^.]{1,45})$/.exec(description) ?? [];
   return { meaning: before ?? description, statedDefault };
 }
 

@@ -21,7 +21,7 @@ export const ignoredSchema = z
   .optional()
   .describe(
     'The fields in which a duplicate differed from its job, which keeps its own values. ' +
-      'Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key`',
+      'Absent if there are none, or if the job had ended',
   );
 
 export const countsSchema = z
@@ -102,7 +102,7 @@ const identity = {
     .string()
     .nullable()
     .describe(
-      'The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0',
+      'The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or its key was not recorded',
     ),
   callback_of: z.uuid().optional().describe('The batch that this callback reports on. Absent: it is no callback'),
 };

@@ -62,7 +62,7 @@ export const itemSchema = z.strictObject({
         'its answer and its results. It is not sent, and does not count when items are compared',
     ),
   upstream: definitionName.optional().describe('The upstream to call; required here or in `defaults`'),
-  method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).optional().describe('Default: POST'),
+  method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).optional().describe('The HTTP method. Default: POST'),
   path: z
     .string()
     .max(maxFieldLength)
@@ -93,7 +93,7 @@ export const itemSchema = z.strictObject({
     .string()
     .optional()
     .describe('Instead of `body`: bytes in base64, sent with the `content-type` of `headers`'),
-  queue: definitionName.optional().describe('Default: the queue of the batch'),
+  queue: definitionName.optional().describe('The queue in which the job waits. Default: the queue of the batch'),
   partition_key: name
     .nullable()
     .optional()
@@ -123,19 +123,19 @@ export const itemSchema = z.strictObject({
     .min(-32_768)
     .max(32_767)
     .optional()
-    .describe('Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue'),
+    .describe('Higher first among the jobs of one queue, upstream and account. Not in a fifo queue. Default: 0'),
   run_at: sentInstant
     .nullable()
     .optional()
     .describe('The earliest start. A time in the past means now and does not move the job ahead of others'),
-  expires_at: sentInstant.nullable().optional().describe('Not started after this time'),
+  expires_at: sentInstant.nullable().optional().describe('The latest start. A job that still waits then expires'),
   cost: z
     .number()
     .int()
     .min(1)
     .max(int32Max)
     .optional()
-    .describe('Taken from each rate limit that covers it. Default: 1'),
+    .describe('How many calls this one counts as, in each rate limit that covers it. Default: 1'),
   costs: z
     .record(definitionName, z.number().int().min(1).max(int32Max))
     .refine((costs) => Object.keys(costs).length <= 32, 'must name at most 32 rate limits')
@@ -144,7 +144,7 @@ export const itemSchema = z.strictObject({
       'Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), ' +
         'or `cost` if they have none. Replaces all `costs` of `defaults`',
     ),
-  max_attempts: z.number().int().min(1).max(1000).nullable().optional().describe("Default: the upstream's"),
+  max_attempts: z.int().min(1).max(1000).nullish().describe("The job fails after so many. Default: the upstream's"),
   timeout_ms: z
     .number()
     .int()
@@ -153,15 +153,14 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      "Time limit for one call, in milliseconds. Default: the upstream's. " +
-        "A timeout under a tenth of the upstream's never counts as an outage",
+      "Time limit for one call, in milliseconds. A timeout under a tenth of the upstream's never counts as an outage. Default: the upstream's",
     ),
   payload_version: z
     .string()
     .regex(/^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/, 'must be 1 to 255 visible ASCII characters')
     .nullable()
     .optional()
-    .describe('Sent as `Sluice-Payload-Version`'),
+    .describe('Your own version of the body, 1 to 255 ASCII characters. Sent as `Sluice-Payload-Version`'),
   replaces: name
     .nullable()
     .optional()
@@ -200,7 +199,7 @@ export const envelopeSchema = z.strictObject({
     .union([z.boolean(), z.literal('with_partition')], { error: 'must be true, false or "with_partition"' })
     .optional()
     .describe(
-      'true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: ' +
+      'true: an item without a key gets `sluice-` and a hash of its request. `with_partition`: ' +
         'the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false',
     ),
   callback: callbackSchema

@@ -431,7 +431,7 @@ export interface BatchAnswer {
     in_doubt?: true;
     /** With `needs_retry`: a person has dismissed that job */
     dismissed?: true;
-    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
+    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended */
     ignored?: (
       | "partition_key"
       | "run_at"
@@ -486,7 +486,7 @@ export interface BatchInput {
   name?: string | null;
   /** Your own id, stored with the batch and its jobs. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   correlation_id?: string | null;
-  /** true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false */
+  /** true: an item without a key gets `sluice-` and a hash of its request. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false */
   derive_keys?: boolean | "with_partition";
   /** Reports on the batch with a POST for each event, signed as in Standard Webhooks. Needs `SLUICE_CALLBACK_SECRET` */
   callback?: {
@@ -514,7 +514,7 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     upstream?: string;
-    /** Default: POST */
+    /** The HTTP method. Default: POST */
     method?: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
     /**
      * Starts with `/`, may carry a query; appended to the base URL of the upstream. Required here or in `defaults`
@@ -530,7 +530,7 @@ export interface BatchInput {
     /** Instead of `body`: bytes in base64, sent with the `content-type` of `headers` */
     body_base64?: string;
     /**
-     * Default: the queue of the batch
+     * The queue in which the job waits. Default: the queue of the batch
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
@@ -541,7 +541,7 @@ export interface BatchInput {
     /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
-     * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
+     * Higher first among the jobs of one queue, upstream and account. Not in a fifo queue. Default: 0
      * @min -32768
      * @max 32767
      */
@@ -552,12 +552,12 @@ export interface BatchInput {
      */
     run_at?: string | null;
     /**
-     * Not started after this time
+     * The latest start. A job that still waits then expires
      * @format date-time
      */
     expires_at?: string | null;
     /**
-     * Taken from each rate limit that covers it. Default: 1
+     * How many calls this one counts as, in each rate limit that covers it. Default: 1
      * @min 1
      * @max 2147483647
      */
@@ -565,19 +565,19 @@ export interface BatchInput {
     /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
     costs?: Partial<Record<string, number>>;
     /**
-     * Default: the upstream's
+     * The job fails after so many. Default: the upstream's
      * @min 1
      * @max 1000
      */
     max_attempts?: number | null;
     /**
-     * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+     * Time limit for one call, in milliseconds. A timeout under a tenth of the upstream's never counts as an outage. Default: the upstream's
      * @min 1
      * @max 7200000
      */
     timeout_ms?: number | null;
     /**
-     * Sent as `Sluice-Payload-Version`
+     * Your own version of the body, 1 to 255 ASCII characters. Sent as `Sluice-Payload-Version`
      * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
      */
     payload_version?: string | null;
@@ -602,7 +602,7 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     upstream?: string;
-    /** Default: POST */
+    /** The HTTP method. Default: POST */
     method?: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
     /**
      * Starts with `/`, may carry a query; appended to the base URL of the upstream. Required here or in `defaults`
@@ -618,7 +618,7 @@ export interface BatchInput {
     /** Instead of `body`: bytes in base64, sent with the `content-type` of `headers` */
     body_base64?: string;
     /**
-     * Default: the queue of the batch
+     * The queue in which the job waits. Default: the queue of the batch
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
@@ -629,7 +629,7 @@ export interface BatchInput {
     /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
-     * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
+     * Higher first among the jobs of one queue, upstream and account. Not in a fifo queue. Default: 0
      * @min -32768
      * @max 32767
      */
@@ -640,12 +640,12 @@ export interface BatchInput {
      */
     run_at?: string | null;
     /**
-     * Not started after this time
+     * The latest start. A job that still waits then expires
      * @format date-time
      */
     expires_at?: string | null;
     /**
-     * Taken from each rate limit that covers it. Default: 1
+     * How many calls this one counts as, in each rate limit that covers it. Default: 1
      * @min 1
      * @max 2147483647
      */
@@ -653,19 +653,19 @@ export interface BatchInput {
     /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
     costs?: Partial<Record<string, number>>;
     /**
-     * Default: the upstream's
+     * The job fails after so many. Default: the upstream's
      * @min 1
      * @max 1000
      */
     max_attempts?: number | null;
     /**
-     * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+     * Time limit for one call, in milliseconds. A timeout under a tenth of the upstream's never counts as an outage. Default: the upstream's
      * @min 1
      * @max 7200000
      */
     timeout_ms?: number | null;
     /**
-     * Sent as `Sluice-Payload-Version`
+     * Your own version of the body, 1 to 255 ASCII characters. Sent as `Sluice-Payload-Version`
      * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
      */
     payload_version?: string | null;
@@ -711,7 +711,7 @@ export interface BatchItem {
   response_status: number | null;
   /** Why the job failed or is held: the upstream's own message, or what went wrong with the last call; null: no message */
   message: string | null;
-  /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
+  /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended */
   ignored?: (
     | "partition_key"
     | "run_at"
@@ -810,7 +810,7 @@ export interface BatchProgress {
   name: string | null;
   /** The upstreams of its jobs */
   upstreams: string[];
-  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0 */
+  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or its key was not recorded */
   api_key_id: string | null;
   /**
    * The batch that this callback reports on. Absent: it is no callback
@@ -981,7 +981,7 @@ export interface BatchSummary {
   name: string | null;
   /** The upstreams of its jobs */
   upstreams: string[];
-  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0 */
+  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or its key was not recorded */
   api_key_id: string | null;
   /**
    * The batch that this callback reports on. Absent: it is no callback
@@ -1556,7 +1556,7 @@ export interface DryRunAnswer extends Omit<BatchAnswer, "batch_id" | "replayed" 
     in_doubt?: true;
     /** With `needs_retry`: a person has dismissed that job */
     dismissed?: true;
-    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
+    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended */
     ignored?: (
       | "partition_key"
       | "run_at"
@@ -1931,9 +1931,9 @@ export interface HeldBy {
       | "follow";
     /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
     follow?: Follow;
-    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
-    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+    /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
     /**
      * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
@@ -3082,12 +3082,12 @@ export interface Queue {
    */
   name: string;
   /**
-   * Its jobs wait. If it is omitted, a pause stays
+   * true: its jobs wait. If the field is omitted, a pause stays
    * @default false
    */
   paused: boolean;
   /**
-   * `fifo`: one unfinished job at a time per lane, in order of acceptance
+   * `fifo`: for each upstream and account, one call at a time, in order. A held job blocks later ones
    * @default "none"
    */
   ordering: "none" | "fifo";
@@ -3120,10 +3120,10 @@ export interface Queue {
 
 /** A named group of jobs */
 export interface QueueDefinitionInput {
-  /** Its jobs wait. If it is omitted, a pause stays */
+  /** true: its jobs wait. If the field is omitted, a pause stays */
   paused?: boolean;
   /**
-   * `fifo`: one unfinished job at a time per lane, in order of acceptance
+   * `fifo`: for each upstream and account, one call at a time, in order. A held job blocks later ones
    * @default "none"
    */
   ordering?: "none" | "fifo";
@@ -3145,9 +3145,9 @@ export interface QueueDefinitionInput {
 
 /** The members to change. null restores a default */
 export interface QueuePatchInput {
-  /** Its jobs wait. If it is omitted, a pause stays */
+  /** true: its jobs wait. If the field is omitted, a pause stays */
   paused?: boolean | null;
-  /** `fifo`: one unfinished job at a time per lane, in order of acceptance */
+  /** `fifo`: for each upstream and account, one call at a time, in order. A held job blocks later ones */
   ordering?: "none" | "fifo" | null;
   /**
    * Worker slots of each process that only this queue may use
@@ -3171,7 +3171,7 @@ export interface RateLimit {
    */
   name: string;
   /**
-   * Starts per period; 0 pauses; null: no start limit
+   * Calls allowed in each period; 0 pauses; null: any number
    * @min 0
    * @max 2147483647
    */
@@ -3183,7 +3183,7 @@ export interface RateLimit {
    */
   per?: number;
   /**
-   * How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
+   * How calls are counted. `sliding_window` allows `limit` calls in any interval of one period
    * @default "sliding_window"
    */
   algorithm:
@@ -3192,15 +3192,15 @@ export interface RateLimit {
     | "token_bucket"
     | "calendar_window";
   /**
-   * token_bucket: most tokens; 0: ceil(limit / per)
+   * For `token_bucket`: the most calls at once; 0: the calls of one second, rounded up
    * @min 0
    * @max 2147483647
    * @default 0
    */
   burst: number;
-  /** calendar_window: how long a window is; takes the place of `per` */
+  /** For `calendar_window`, in place of `per`: the length of a window */
   calendar?: "hour" | "day" | "month";
-  /** calendar_window: the IANA time zone of the calendar; UTC if it is left out */
+  /** For `calendar_window`: the IANA time zone in which a window begins. Default: UTC */
   timezone?: string;
   /**
    * Safety margin for varying network delay between sending and arrival, in milliseconds. A calendar_window starts no call so near to an edge
@@ -3210,7 +3210,7 @@ export interface RateLimit {
    */
   slack_ms: number;
   /**
-   * Maximum number of calls in flight across all replicas
+   * The most calls that may be open at the same time, in all replicas together; null: any number
    * @min 1
    * @max 1000000
    * @default null
@@ -3259,7 +3259,7 @@ export interface RateLimit {
   /** false: a call that the API has throttled as a whole gives its cost back to this limit. Default: true */
   counts_throttles?: boolean;
   /**
-   * One window per partition key
+   * true: each partition key, or account, has its own quota
    * @default false
    */
   by_partition: boolean;
@@ -3269,17 +3269,17 @@ export interface RateLimit {
    */
   scope: "fleet" | "process";
   /**
-   * A throttle under this limit closes everything under it
+   * true: one 429 pauses all calls under this limit
    * @default false
    */
   shares_cooldown: boolean;
   /**
-   * It covers jobs of these upstreams
+   * The upstreams whose calls count against this limit
    * @default []
    */
   upstreams: string[];
   /**
-   * It covers jobs of these queues
+   * The queues whose calls count. Name an upstream or a queue
    * @default []
    */
   queues: string[];
@@ -3297,7 +3297,7 @@ export interface RateLimit {
 /** How many starts per period, over which upstreams and queues */
 export interface RateLimitDefinitionInput {
   /**
-   * Starts per period; 0 pauses; null: no start limit
+   * Calls allowed in each period; 0 pauses; null: any number
    * @min 0
    * @max 2147483647
    */
@@ -3309,7 +3309,7 @@ export interface RateLimitDefinitionInput {
    */
   per?: number;
   /**
-   * How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
+   * How calls are counted. `sliding_window` allows `limit` calls in any interval of one period
    * @default "sliding_window"
    */
   algorithm?:
@@ -3318,15 +3318,15 @@ export interface RateLimitDefinitionInput {
     | "token_bucket"
     | "calendar_window";
   /**
-   * token_bucket: most tokens; 0: ceil(limit / per)
+   * For `token_bucket`: the most calls at once; 0: the calls of one second, rounded up
    * @min 0
    * @max 2147483647
    * @default 0
    */
   burst?: number;
-  /** calendar_window: how long a window is; takes the place of `per` */
+  /** For `calendar_window`, in place of `per`: the length of a window */
   calendar?: "hour" | "day" | "month";
-  /** calendar_window: the IANA time zone of the calendar; UTC if it is left out */
+  /** For `calendar_window`: the IANA time zone in which a window begins. Default: UTC */
   timezone?: string;
   /**
    * Safety margin for varying network delay between sending and arrival, in milliseconds. A calendar_window starts no call so near to an edge
@@ -3336,7 +3336,7 @@ export interface RateLimitDefinitionInput {
    */
   slack_ms?: number;
   /**
-   * Maximum number of calls in flight across all replicas
+   * The most calls that may be open at the same time, in all replicas together; null: any number
    * @min 1
    * @max 1000000
    * @default null
@@ -3385,7 +3385,7 @@ export interface RateLimitDefinitionInput {
   /** false: a call that the API has throttled as a whole gives its cost back to this limit. Default: true */
   counts_throttles?: boolean;
   /**
-   * One window per partition key
+   * true: each partition key, or account, has its own quota
    * @default false
    */
   by_partition?: boolean;
@@ -3395,17 +3395,17 @@ export interface RateLimitDefinitionInput {
    */
   scope?: "fleet" | "process";
   /**
-   * A throttle under this limit closes everything under it
+   * true: one 429 pauses all calls under this limit
    * @default false
    */
   shares_cooldown?: boolean;
   /**
-   * It covers jobs of these upstreams
+   * The upstreams whose calls count against this limit
    * @default []
    */
   upstreams?: string[];
   /**
-   * It covers jobs of these queues
+   * The queues whose calls count. Name an upstream or a queue
    * @default []
    */
   queues?: string[];
@@ -3414,7 +3414,7 @@ export interface RateLimitDefinitionInput {
 /** The members to change. null restores a default, but a `limit` of null sets no limit on starts */
 export interface RateLimitPatchInput {
   /**
-   * Starts per period; 0 pauses; null: no start limit
+   * Calls allowed in each period; 0 pauses; null: any number
    * @min 0
    * @max 2147483647
    */
@@ -3425,7 +3425,7 @@ export interface RateLimitPatchInput {
    * @max 2678400
    */
   per?: number | null;
-  /** How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms */
+  /** How calls are counted. `sliding_window` allows `limit` calls in any interval of one period */
   algorithm?:
     | "sliding_window"
     | "fixed_window"
@@ -3433,14 +3433,14 @@ export interface RateLimitPatchInput {
     | "calendar_window"
     | null;
   /**
-   * token_bucket: most tokens; 0: ceil(limit / per)
+   * For `token_bucket`: the most calls at once; 0: the calls of one second, rounded up
    * @min 0
    * @max 2147483647
    */
   burst?: number | null;
-  /** calendar_window: how long a window is; takes the place of `per` */
+  /** For `calendar_window`, in place of `per`: the length of a window */
   calendar?: "hour" | "day" | "month" | null;
-  /** calendar_window: the IANA time zone of the calendar; UTC if it is left out */
+  /** For `calendar_window`: the IANA time zone in which a window begins. Default: UTC */
   timezone?: string | null;
   /**
    * Safety margin for varying network delay between sending and arrival, in milliseconds. A calendar_window starts no call so near to an edge
@@ -3449,7 +3449,7 @@ export interface RateLimitPatchInput {
    */
   slack_ms?: number | null;
   /**
-   * Maximum number of calls in flight across all replicas
+   * The most calls that may be open at the same time, in all replicas together; null: any number
    * @min 1
    * @max 1000000
    */
@@ -3491,15 +3491,15 @@ export interface RateLimitPatchInput {
   per_item?: boolean | null;
   /** false: a call that the API has throttled as a whole gives its cost back to this limit. Default: true */
   counts_throttles?: boolean | null;
-  /** One window per partition key */
+  /** true: each partition key, or account, has its own quota */
   by_partition?: boolean | null;
   /** `fleet`: all replicas share the limit. `process`: each process keeps a token bucket of its own */
   scope?: "fleet" | "process" | null;
-  /** A throttle under this limit closes everything under it */
+  /** true: one 429 pauses all calls under this limit */
   shares_cooldown?: boolean | null;
-  /** It covers jobs of these upstreams */
+  /** The upstreams whose calls count against this limit */
   upstreams?: string[] | null;
-  /** It covers jobs of these queues */
+  /** The queues whose calls count. Name an upstream or a queue */
   queues?: string[] | null;
 }
 
@@ -4132,7 +4132,7 @@ export type StreamAnswer =
       in_doubt?: true;
       /** With `needs_retry`: a person has dismissed that job */
       dismissed?: true;
-      /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
+      /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended */
       ignored?: (
         | "partition_key"
         | "run_at"
@@ -4179,7 +4179,7 @@ export interface StreamLineInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   upstream?: string;
-  /** Default: POST */
+  /** The HTTP method. Default: POST */
   method?: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /**
    * Starts with `/`, may carry a query; appended to the base URL of the upstream. Required here or in `defaults`
@@ -4195,7 +4195,7 @@ export interface StreamLineInput {
   /** Instead of `body`: bytes in base64, sent with the `content-type` of `headers` */
   body_base64?: string;
   /**
-   * Default: the queue of the batch
+   * The queue in which the job waits. Default: the queue of the batch
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
@@ -4206,7 +4206,7 @@ export interface StreamLineInput {
   /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
   supersede?: boolean | null;
   /**
-   * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
+   * Higher first among the jobs of one queue, upstream and account. Not in a fifo queue. Default: 0
    * @min -32768
    * @max 32767
    */
@@ -4217,12 +4217,12 @@ export interface StreamLineInput {
    */
   run_at?: string | null;
   /**
-   * Not started after this time
+   * The latest start. A job that still waits then expires
    * @format date-time
    */
   expires_at?: string | null;
   /**
-   * Taken from each rate limit that covers it. Default: 1
+   * How many calls this one counts as, in each rate limit that covers it. Default: 1
    * @min 1
    * @max 2147483647
    */
@@ -4230,19 +4230,19 @@ export interface StreamLineInput {
   /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
   costs?: Partial<Record<string, number>>;
   /**
-   * Default: the upstream's
+   * The job fails after so many. Default: the upstream's
    * @min 1
    * @max 1000
    */
   max_attempts?: number | null;
   /**
-   * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+   * Time limit for one call, in milliseconds. A timeout under a tenth of the upstream's never counts as an outage. Default: the upstream's
    * @min 1
    * @max 7200000
    */
   timeout_ms?: number | null;
   /**
-   * Sent as `Sluice-Payload-Version`
+   * Your own version of the body, 1 to 255 ASCII characters. Sent as `Sluice-Payload-Version`
    * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
    */
   payload_version?: string | null;
@@ -4328,9 +4328,9 @@ export interface SuspectGroup {
       | "follow";
     /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
     follow?: Follow;
-    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
-    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+    /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
     /**
      * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
@@ -4418,28 +4418,28 @@ export interface Upstream {
    */
   retry: {
     /**
-     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
+     * The most attempts of a job, including its first call; throttles do not count. The job then fails, unless you also state `for_s`. null: five attempts, and then further ones until `for_s` has passed
      * @min 1
      * @max 1000
      * @default null
      */
     max_attempts: number | null;
     /**
-     * First backoff, in milliseconds, before jitter
+     * The longest wait before the first retry, in milliseconds. It doubles with each failure
      * @min 1
      * @max 86400000
      * @default 500
      */
     base_ms: number;
     /**
-     * Longest backoff, in milliseconds
+     * Longest backoff within the attempts, in ms
      * @min 1
      * @max 86400000
      * @default 30000
      */
     cap_ms: number;
     /**
-     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
      * @min 0
      * @max 1000000
      * @default null
@@ -4461,19 +4461,19 @@ export interface Upstream {
     for_s: number | null;
   };
   /**
-   * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * How long calls pause after a 429 or another throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
    * @min 0.1
    * @max 2678400
    * @default null
    */
   cooldown_s: number | null;
   /**
-   * Replaces the default (2xx)
+   * The statuses of a success; null: any 2xx
    * @default null
    */
   success_statuses: number[] | null;
   /**
-   * Replaces the default (408, 425, 5xx); only a rule overrides a 429
+   * The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429
    * @default null
    */
   retry_statuses: number[] | null;
@@ -4581,9 +4581,9 @@ export interface Upstream {
         body: Partial<Record<string, ExpectedValue>>;
         /** What an element that meets all conditions means */
         then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-        /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+        /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
         retry_after?: number | string;
-        /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+        /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
         retry_after_ms?: number | string;
       }[];
     }[];
@@ -4597,7 +4597,7 @@ export interface Upstream {
     split_on: number[];
   }[];
   /**
-   * What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend
+   * What follows a lost response: `resend` repeats the call, and `hold` waits for a person. null: hold a POST or PATCH without an idempotency header, and resend other calls
    * @default null
    */
   on_unknown: "resend" | "hold" | null;
@@ -4606,10 +4606,10 @@ export interface Upstream {
    * @maxItems 100
    */
   resend_paths?: string[];
-  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
+  /** The circuit breaker: when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage: {
     /**
-     * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
+     * So many jobs must fail, with no success in between. The jobs of one ordering key count as one
      * @min 1
      * @max 1000
      * @default 10
@@ -4696,7 +4696,7 @@ export interface Upstream {
    */
   pace: "auto" | "even" | "off";
   /**
-   * The rate-limit headers that are read from every response. They can close the upstream early
+   * The rate-limit headers that are read from every response. A spent quota pauses calls until its reset
    * @default "off"
    */
   rate_headers:
@@ -4780,7 +4780,7 @@ export interface Upstream {
      */
     path: string;
     /**
-     * 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+     * The upstream whose limits and cooldowns apply
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     upstream: string;
@@ -4807,7 +4807,7 @@ export interface Upstream {
    */
   account_origins?: string[];
   /**
-   * Its jobs wait. If it is omitted, a pause stays
+   * true: its jobs wait. If the field is omitted, a pause stays
    * @default false
    */
   paused: boolean;
@@ -4900,28 +4900,28 @@ export interface UpstreamDefinitionInput {
    */
   retry?: {
     /**
-     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
+     * The most attempts of a job, including its first call; throttles do not count. The job then fails, unless you also state `for_s`. null: five attempts, and then further ones until `for_s` has passed
      * @min 1
      * @max 1000
      * @default null
      */
     max_attempts?: number | null;
     /**
-     * First backoff, in milliseconds, before jitter
+     * The longest wait before the first retry, in milliseconds. It doubles with each failure
      * @min 1
      * @max 86400000
      * @default 500
      */
     base_ms?: number;
     /**
-     * Longest backoff, in milliseconds
+     * Longest backoff within the attempts, in ms
      * @min 1
      * @max 86400000
      * @default 30000
      */
     cap_ms?: number;
     /**
-     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
      * @min 0
      * @max 1000000
      * @default null
@@ -4943,19 +4943,19 @@ export interface UpstreamDefinitionInput {
     for_s?: number | null;
   };
   /**
-   * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * How long calls pause after a 429 or another throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
    * @min 0.1
    * @max 2678400
    * @default null
    */
   cooldown_s?: number | null;
   /**
-   * Replaces the default (2xx)
+   * The statuses of a success; null: any 2xx
    * @default null
    */
   success_statuses?: number[] | null;
   /**
-   * Replaces the default (408, 425, 5xx); only a rule overrides a 429
+   * The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429
    * @default null
    */
   retry_statuses?: number[] | null;
@@ -4971,7 +4971,7 @@ export interface UpstreamDefinitionInput {
    */
   packs?: PackInput[];
   /**
-   * What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend
+   * What follows a lost response: `resend` repeats the call, and `hold` waits for a person. null: hold a POST or PATCH without an idempotency header, and resend other calls
    * @default null
    */
   on_unknown?: "resend" | "hold" | null;
@@ -4980,10 +4980,10 @@ export interface UpstreamDefinitionInput {
    * @maxItems 100
    */
   resend_paths?: string[];
-  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
+  /** The circuit breaker: when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage?: {
     /**
-     * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
+     * So many jobs must fail, with no success in between. The jobs of one ordering key count as one
      * @min 1
      * @max 1000
      * @default 10
@@ -5025,7 +5025,7 @@ export interface UpstreamDefinitionInput {
    */
   pace?: "auto" | "even" | "off";
   /**
-   * The rate-limit headers that are read from every response. They can close the upstream early
+   * The rate-limit headers that are read from every response. A spent quota pauses calls until its reset
    * @default "off"
    */
   rate_headers?:
@@ -5109,7 +5109,7 @@ export interface UpstreamDefinitionInput {
      */
     path: string;
     /**
-     * 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+     * The upstream whose limits and cooldowns apply
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     upstream: string;
@@ -5128,7 +5128,7 @@ export interface UpstreamDefinitionInput {
    * @maxItems 100
    */
   account_origins?: string[];
-  /** Its jobs wait. If it is omitted, a pause stays */
+  /** true: its jobs wait. If the field is omitted, a pause stays */
   paused?: boolean;
   /**
    * Calls may go to loopback, private, link-local and metadata addresses
@@ -5181,25 +5181,25 @@ export interface UpstreamPatchInput {
   /** How often, and after which waits, a call is made again */
   retry?: {
     /**
-     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
+     * The most attempts of a job, including its first call; throttles do not count. The job then fails, unless you also state `for_s`. null: five attempts, and then further ones until `for_s` has passed
      * @min 1
      * @max 1000
      */
     max_attempts?: number | null;
     /**
-     * First backoff, in milliseconds, before jitter
+     * The longest wait before the first retry, in milliseconds. It doubles with each failure
      * @min 1
      * @max 86400000
      */
     base_ms?: number | null;
     /**
-     * Longest backoff, in milliseconds
+     * Longest backoff within the attempts, in ms
      * @min 1
      * @max 86400000
      */
     cap_ms?: number | null;
     /**
-     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
      * @min 0
      * @max 1000000
      */
@@ -5218,14 +5218,14 @@ export interface UpstreamPatchInput {
     for_s?: number | null;
   } | null;
   /**
-   * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * How long calls pause after a 429 or another throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
    * @min 0.1
    * @max 2678400
    */
   cooldown_s?: number | null;
-  /** Replaces the default (2xx) */
+  /** The statuses of a success; null: any 2xx */
   success_statuses?: number[] | null;
-  /** Replaces the default (408, 425, 5xx); only a rule overrides a 429 */
+  /** The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429 */
   retry_statuses?: number[] | null;
   /**
    * Rules that override the usual meaning of a status. The first rule that matches decides
@@ -5237,17 +5237,17 @@ export interface UpstreamPatchInput {
    * @maxItems 50
    */
   packs?: PackInput[] | null;
-  /** What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend */
+  /** What follows a lost response: `resend` repeats the call, and `hold` waits for a person. null: hold a POST or PATCH without an idempotency header, and resend other calls */
   on_unknown?: "resend" | "hold" | null;
   /**
    * Paths at which a POST creates nothing, such as a search. If `on_unknown` is null, Sluice repeats such a POST as under `resend`. Each is a whole path without its query, and `*` matches any text within one segment
    * @maxItems 100
    */
   resend_paths?: string[] | null;
-  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
+  /** The circuit breaker: when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage?: {
     /**
-     * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
+     * So many jobs must fail, with no success in between. The jobs of one ordering key count as one
      * @min 1
      * @max 1000
      */
@@ -5277,7 +5277,7 @@ export interface UpstreamPatchInput {
   lookups?: LookupInput[] | null;
   /** `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply */
   pace?: "auto" | "even" | "off" | null;
-  /** The rate-limit headers that are read from every response. They can close the upstream early */
+  /** The rate-limit headers that are read from every response. A spent quota pauses calls until its reset */
   rate_headers?:
     | "off"
     | "auto"
@@ -5343,7 +5343,7 @@ export interface UpstreamPatchInput {
          */
         path: string;
         /**
-         * 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+         * The upstream whose limits and cooldowns apply
          * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
          */
         upstream: string;
@@ -5363,7 +5363,7 @@ export interface UpstreamPatchInput {
    * @maxItems 100
    */
   account_origins?: string[] | null;
-  /** Its jobs wait. If it is omitted, a pause stays */
+  /** true: its jobs wait. If the field is omitted, a pause stays */
   paused?: boolean | null;
   /** Calls may go to loopback, private, link-local and metadata addresses */
   allow_private_addresses?: boolean | null;
@@ -5456,7 +5456,7 @@ type ExpectedValue =
   | boolean
   | null
   | {
-      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+      /** In place of a value: whether it is missing, null, `""`, `[]` or `{}` */
       empty: boolean;
     };
 
@@ -5466,7 +5466,7 @@ type ExpectedValueInput =
   | boolean
   | null
   | {
-      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+      /** In place of a value: whether it is missing, null, `""`, `[]` or `{}` */
       empty: boolean;
     };
 
@@ -5548,9 +5548,9 @@ type Rule = {
     | "follow";
   /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
   follow?: Follow;
-  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
   retry_after?: number | string;
-  /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+  /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
   retry_after_ms?: number | string;
   /**
    * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
@@ -5635,9 +5635,9 @@ type RuleInput = {
       then: "success" | "fail" | "hold" | "retry";
     }[];
   };
-  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
   retry_after?: number | string;
-  /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+  /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
   retry_after_ms?: number | string;
   /**
    * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
@@ -5741,9 +5741,9 @@ type PackInput = {
       body: Partial<Record<string, ExpectedValueInput>>;
       /** What an element that meets all conditions means */
       then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-      /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+      /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s` */
       retry_after?: number | string;
-      /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+      /** As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used */
       retry_after_ms?: number | string;
     }[];
   }[];

@@ -20,7 +20,7 @@ const few = (conditions: object) => Object.keys(conditions).length <= maxConditi
 const tooMany = `must have at most ${maxConditions} members`;
 
 const emptiness = z.strictObject({
-  empty: z.boolean().describe('Whether the value is missing, null, `""`, `[]` or `{}`'),
+  empty: z.boolean().describe('In place of a value: whether it is missing, null, `""`, `[]` or `{}`'),
 });
 
 export const conditionsSchema = z.strictObject({

@@ -65,7 +65,7 @@ const outageSchema = z
       .min(1)
       .max(1000)
       .default(usualOutageFailures)
-      .describe('Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one'),
+      .describe('So many jobs must fail, with no success in between. The jobs of one ordering key count as one'),
     within_s: z.number().int().min(1).max(3600).default(30).describe('The time in which they fail, in seconds'),
     max_s: z
       .number()
@@ -169,14 +169,14 @@ export const upstreamSchema = z.strictObject({
     .nullable()
     .default(null)
     .describe(
-      'How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random',
+      'How long calls pause after a 429 or another throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random',
     ),
-  success_statuses: z.array(status).nullable().default(null).describe('Replaces the default (2xx)'),
+  success_statuses: z.array(status).nullable().default(null).describe('The statuses of a success; null: any 2xx'),
   retry_statuses: z
     .array(status)
     .nullable()
     .default(null)
-    .describe('Replaces the default (408, 425, 5xx); only a rule overrides a 429'),
+    .describe('The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429'),
   rules: rulesSchema
     .default([])
     .describe('Rules that override the usual meaning of a status. The first rule that matches decides'),
@@ -191,7 +191,7 @@ export const upstreamSchema = z.strictObject({
     .nullable()
     .default(null)
     .describe(
-      'What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend',
+      'What follows a lost response: `resend` repeats the call, and `hold` waits for a person. null: hold a POST or PATCH without an idempotency header, and resend other calls',
     ),
   resend_paths: z
     .array(pathPatternSchema)
@@ -205,7 +205,7 @@ export const upstreamSchema = z.strictObject({
     .nullable()
     .default(() => outageSchema.parse({}))
     .describe(
-      `Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: ${JSON.stringify(outageSchema.parse({}))}`,
+      `The circuit breaker: when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: ${JSON.stringify(outageSchema.parse({}))}`,
     ),
   lookups: lookupsSchema
     .overwrite(unlessUnused)
@@ -227,7 +227,7 @@ export const upstreamSchema = z.strictObject({
   rate_headers: z
     .enum(rateHeaderForms)
     .default('off')
-    .describe('The rate-limit headers that are read from every response. They can close the upstream early'),
+    .describe('The rate-limit headers that are read from every response. A spent quota pauses calls until its reset'),
   answers: answersSchema
     .default(() => answersSchema.parse({}))
     .describe('How much of each response is stored. A response is kept as long as its job'),
@@ -251,7 +251,7 @@ export const upstreamSchema = z.strictObject({
           .max(200)
           .regex(/^\/[^?#\s]*$/, 'must start with / and have no query')
           .describe('The whole path after `base_url`, without the query. `*` matches any characters, also `/`'),
-        upstream: definitionName,
+        upstream: definitionName.describe('The upstream whose limits and cooldowns apply'),
       }),
     )
     .max(500)
@@ -261,7 +261,7 @@ export const upstreamSchema = z.strictObject({
     ),
   ...accessFields,
   account_origins: accountOriginsSchema,
-  paused: z.boolean().default(false).describe('Its jobs wait. If it is omitted, a pause stays'),
+  paused: z.boolean().default(false).describe('true: its jobs wait. If the field is omitted, a pause stays'),
   allow_private_addresses: z
     .boolean()
     .default(false)
@@ -276,7 +276,7 @@ export const givenUpstreamSchema = upstreamSchema.extend({
 });
 
 export const rateLimitSchema = z.strictObject({
-  limit: z.number().int().min(0).max(int32Max).nullable().describe('Starts per period; 0 pauses; null: no start limit'),
+  limit: z.int().min(0).max(int32Max).nullable().describe('Calls allowed in each period; 0 pauses; null: any number'),
   per: z
     .number()
     .int()
@@ -289,7 +289,7 @@ export const rateLimitSchema = z.strictObject({
   algorithm: z
     .enum(algorithmNames)
     .default('sliding_window')
-    .describe('How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms'),
+    .describe('How calls are counted. `sliding_window` allows `limit` calls in any interval of one period'),
   ...algorithmFields,
   slack_ms: z
     .number()
@@ -307,7 +307,7 @@ export const rateLimitSchema = z.strictObject({
     .max(1_000_000)
     .nullable()
     .default(null)
-    .describe('Maximum number of calls in flight across all replicas'),
+    .describe('The most calls that may be open at the same time, in all replicas together; null: any number'),
   live_reserve: z
     .number()
     .min(0)
@@ -339,14 +339,14 @@ export const rateLimitSchema = z.strictObject({
     .overwrite((counts) => (counts ? undefined : counts) as boolean)
     .optional()
     .describe('false: a call that the API has throttled as a whole gives its cost back to this limit. Default: true'),
-  by_partition: z.boolean().default(false).describe('One window per partition key'),
+  by_partition: z.boolean().default(false).describe('true: each partition key, or account, has its own quota'),
   scope: z
     .enum(['fleet', 'process'])
     .default('fleet')
     .describe('`fleet`: all replicas share the limit. `process`: each process keeps a token bucket of its own'),
-  shares_cooldown: z.boolean().default(false).describe('A throttle under this limit closes everything under it'),
-  upstreams: z.array(definitionName).default([]).describe('It covers jobs of these upstreams'),
-  queues: z.array(definitionName).default([]).describe('It covers jobs of these queues'),
+  shares_cooldown: z.boolean().default(false).describe('true: one 429 pauses all calls under this limit'),
+  upstreams: z.array(definitionName).default([]).describe('The upstreams whose calls count against this limit'),
+  queues: z.array(definitionName).default([]).describe('The queues whose calls count. Name an upstream or a queue'),
 });
 
 /** A limit with the scope `process` always counts as a token bucket. */
@@ -355,11 +355,11 @@ export function algorithmOfLimit({ scope, algorithm }: Pick<RateLimit, 'scope' |
 }
 
 export const queueSchema = z.strictObject({
-  paused: z.boolean().default(false).describe('Its jobs wait. If it is omitted, a pause stays'),
+  paused: z.boolean().default(false).describe('true: its jobs wait. If the field is omitted, a pause stays'),
   ordering: z
     .enum(['none', 'fifo'])
     .default('none')
-    .describe('`fifo`: one unfinished job at a time per lane, in order of acceptance'),
+    .describe('`fifo`: for each upstream and account, one call at a time, in order. A held job blocks later ones'),
   reserved_slots: z
     .number()
     .int()

@@ -13,7 +13,7 @@ export const retryPolicySchema = z.strictObject({
     .nullable()
     .default(null)
     .describe(
-      'Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`',
+      'The most attempts of a job, including its first call; throttles do not count. The job then fails, unless you also state `for_s`. null: five attempts, and then further ones until `for_s` has passed',
     ),
   base_ms: z
     .number()
@@ -21,15 +21,15 @@ export const retryPolicySchema = z.strictObject({
     .min(1)
     .max(86_400_000)
     .default(500)
-    .describe('First backoff, in milliseconds, before jitter'),
-  cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
+    .describe('The longest wait before the first retry, in milliseconds. It doubles with each failure'),
+  cap_ms: z.int().min(1).max(86_400_000).default(30_000).describe('Longest backoff within the attempts, in ms'),
   max_throttles: z
     .int()
     .min(0)
     .max(1_000_000)
     .nullable()
     .default(null)
-    .describe('Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`'),
+    .describe('How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins'),
   retry_after_cap_s: z
     .number()
     .int()

@@ -41,7 +41,7 @@ export const ruleSchema = z
       )
       .optional()
       .describe(
-        'For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s`',
+        'For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or a JSON pointer to the wait in the response, in seconds or with a unit such as `5s`',
       ),
     retry_after_ms: z
       .union(
@@ -55,7 +55,7 @@ export const ruleSchema = z
         'must be a number of milliseconds or a JSON pointer',
       )
       .optional()
-      .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
+      .describe('As `retry_after`, but in milliseconds. If it gives a wait, `retry_after` is not used'),
     probe_s: z
       .int()
       .min(1)

@@ -22,12 +22,12 @@ const fields = {
   calendar: z
     .enum(['hour', 'day', 'month'])
     .optional()
-    .describe('calendar_window: how long a window is; takes the place of `per`'),
+    .describe('For `calendar_window`, in place of `per`: the length of a window'),
   timezone: z
     .string()
     .refine(isTimeZone, 'must be an IANA time zone such as Europe/Berlin')
     .optional()
-    .describe('calendar_window: the IANA time zone of the calendar; UTC if it is left out'),
+    .describe('For `calendar_window`: the IANA time zone in which a window begins. Default: UTC'),
 };
 
 type CalendarRule = PeriodRule & {

@@ -16,7 +16,7 @@ const fields = {
     .min(0)
     .max(2_147_483_647)
     .default(0)
-    .describe('token_bucket: most tokens; 0: ceil(limit / per)'),
+    .describe('For `token_bucket`: the most calls at once; 0: the calls of one second, rounded up'),
 };
 
 type BucketRule = PeriodRule & { readonly burst?: number };

@@ -5,7 +5,7 @@ import configFile from '../../sluice.schema.json' with { type: 'json' };
 import { type FieldNotes, fieldTables, listCases, type Schema } from './field-tables.ts';
 import { code } from './markdown.ts';
 
-const condition = { table: 'rulesbody' };
+const condition = { table: 'rules.body' };
 
 const upstreamNotes: FieldNotes = {
   headers: { page: 'configuration.md#secrets' },

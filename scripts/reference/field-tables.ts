@@ -42,14 +42,14 @@ export function fieldTables(schema: Schema, notes: FieldNotes = {}, prefix = '')
     return { name, field, path, note, inner: note.table === undefined ? findObject(field) : undefined };
   });
   const rows = fields.map(({ name, field, path, note, inner }) => {
-    const heading = inner === undefined ? note.table : path.replaceAll('.', '');
+    const heading = inner === undefined ? note.table : path;
     const values = describeValues(field);
     const { meaning, statedDefault } = splitDefault(field);
     const schemaDefault = 'default' in field && !isFilledObject(field.default) ? show(field.default) : undefined;
     const isRequired = schema.required?.includes(name);
     return [
       code(name),
-      heading === undefined ? values : values.replace(/objects?/, `[$&](#${heading})`),
+      heading === undefined ? values : values.replace(/objects?/, `[$&](#${heading.replaceAll('.', '')})`),
       note.default ?? (isRequired ? 'required' : (statedDefault ?? schemaDefault ?? '')),
       note.page === undefined ? meaning : `${meaning}. [More](${note.page})`,
     ];

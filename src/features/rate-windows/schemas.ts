@@ -33,7 +33,7 @@ export const rateWindowSchema = z
     cooldown_until: z.iso.datetime().nullable().describe('Until when it is closed; null: it is not'),
     cooldown: windowCooldownSchema.nullable().describe('Why it is closed; null: it is not'),
     waiting_jobs: z.number().int().describe('Jobs that are due under it'),
-    permit_ms: z.number().describe('How long an admission may be used'),
+    permit_ms: z.number().describe('How soon a counted call must leave, in milliseconds'),
     pause: pauseSchema,
     history: z
       .object({

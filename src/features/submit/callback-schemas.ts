@@ -18,7 +18,7 @@ export const callbackSchema = z.strictObject(
       .max(callbackEvents.length)
       .optional()
       .describe(
-        '`ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`',
+        '`ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person, or only failing jobs are left. Default: `["ended"]`',
       ),
   },
   {

@@ -501,7 +501,7 @@ export interface BatchInput {
      */
     path: string;
     /**
-     * `ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`
+     * `ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person, or only failing jobs are left. Default: `["ended"]`
      * @maxItems 3
      * @minItems 1
      */
@@ -3570,7 +3570,7 @@ export interface RateWindow {
   } | null;
   /** Jobs that are due under it */
   waiting_jobs: number;
-  /** How long an admission may be used */
+  /** How soon a counted call must leave, in milliseconds */
   permit_ms: number;
   /** Who has paused it, and why; null: it is not paused, or unknown */
   pause: Pause | null;
@@ -4432,14 +4432,14 @@ export interface Upstream {
      */
     base_ms: number;
     /**
-     * Longest backoff within the attempts, in ms
+     * Longest exponential backoff, in milliseconds
      * @min 1
      * @max 86400000
      * @default 30000
      */
     cap_ms: number;
     /**
-     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts
      * @min 0
      * @max 1000000
      * @default null
@@ -4914,14 +4914,14 @@ export interface UpstreamDefinitionInput {
      */
     base_ms?: number;
     /**
-     * Longest backoff within the attempts, in ms
+     * Longest exponential backoff, in milliseconds
      * @min 1
      * @max 86400000
      * @default 30000
      */
     cap_ms?: number;
     /**
-     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts
      * @min 0
      * @max 1000000
      * @default null
@@ -5193,13 +5193,13 @@ export interface UpstreamPatchInput {
      */
     base_ms?: number | null;
     /**
-     * Longest backoff within the attempts, in ms
+     * Longest exponential backoff, in milliseconds
      * @min 1
      * @max 86400000
      */
     cap_ms?: number | null;
     /**
-     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins
+     * How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts
      * @min 0
      * @max 1000000
      */

@@ -22,14 +22,14 @@ export const retryPolicySchema = z.strictObject({
     .max(86_400_000)
     .default(500)
     .describe('The longest wait before the first retry, in milliseconds. It doubles with each failure'),
-  cap_ms: z.int().min(1).max(86_400_000).default(30_000).describe('Longest backoff within the attempts, in ms'),
+  cap_ms: z.int().min(1).max(86_400_000).default(30_000).describe('Longest exponential backoff, in milliseconds'),
   max_throttles: z
     .int()
     .min(0)
     .max(1_000_000)
     .nullable()
     .default(null)
-    .describe('How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins'),
+    .describe('How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts'),
   retry_after_cap_s: z
     .number()
     .int()

@@ -1,4 +1,8 @@
-/** `sluice jobs cancel`, `retry`, `dismiss` and `erase`: act on the jobs that the filters select, in all batches of a tenant. */
+/**
+ * `sluice jobs cancel`, `retry`, `dismiss` and `erase`: act on the jobs that the filters select, in all batches of a tenant.
+ * If the user repeats an interrupted `retry`, it also takes the jobs that have failed again, unless `--ended-until`
+ * excludes them.
+ */
 
 import { Command } from 'commander';
 import { counted } from '../../system/counted.ts';

@@ -70,8 +70,8 @@ export function clientCommand(command: Command): Command {
 
 export const clientHelp = `
 Environment:
-  SLUICE_URL      address of the service (http://127.0.0.1:3000)
-  SLUICE_API_KEY  key to send`;
+  SLUICE_URL       address of the service (http://127.0.0.1:3000)
+  SLUICE_API_KEY   key to send`;
 
 /** Throws a UsageError for an invalid address, and a ConfigError for an invalid variable. */
 export function openClient({ url, tenant }: ServiceOptions, send = fetch): SluiceClient {

@@ -45,16 +45,16 @@ export interface SyncOptions extends FileOptions, ServiceOptions {
 export function syncOptions(command: Command): Command {
   command
     .argument('<file>', 'a table or a file of JSON objects, with one row for each record; - for stdin')
-    .requiredOption('--upstream <name>', 'the API')
+    .requiredOption('--upstream <name>', 'the upstream that gets the calls')
     .requiredOption('--state <file>', 'where the sync keeps the id of each record')
     .option('--path <path>', 'where a POST creates a record (default: the API upserts at --record-path)')
-    .option('--record-path <path>', 'of one record, with {api_id} or the key column (default: --path and /{api_id})')
+    .option('--record-path <path>', 'path of a record, with {api_id} or the key column (default: --path/{api_id})')
     .addOption(new Option('--update-method <method>', 'of an update').choices(['PUT', 'PATCH', 'POST']).default('PUT'))
-    .option('--update-body <json>', 'template or @file; it can also name {api_id} (default: --body)')
-    .option('--resend', 'update each known record of the file once')
+    .option('--update-body <json>', 'template or @file; it can name {api_id} or {api_id:number} (default: --body)')
+    .option('--resend', 'in this run, update each known record of the file, even if its row is unchanged')
     .option(
       '--id <place>',
-      'of the id in the answer to a create and in a listed record, or header:NAME; repeatable (default: /id)',
+      'JSON pointer to the id in the answer to a create and in a listed record, or header:NAME; repeatable (default: /id)',
       addIdPlace,
     )
     .option(
@@ -63,19 +63,19 @@ export function syncOptions(command: Command): Command {
     )
     .option(
       '--next <place>',
-      'of the next page: link, a JSON pointer to a URL or cursor, or none if the API never cuts its list',
+      'how to find the next page: link, a JSON pointer to a URL or cursor, or none if the API never cuts its list',
       parseNext,
     )
-    .option('--list-items <pointer>', 'of the records in a page (default: its only list of objects)', parsePointer)
-    .option('--list-key <pointer>', "of the key in a listed record (default: the key column's name)", parsePointer)
+    .option('--list-items <pointer>', 'where a page has its records (default: its only list of objects)', parsePointer)
+    .option('--list-key <pointer>', "where a listed record has its key (default: the column's name)", parsePointer)
     .option('--unchecked <pointer>', 'a member that is not compared with the list; repeatable', addPointer)
     .option('--delete', 'delete the records whose rows have left the file')
     .addOption(
-      new Option('--delete-method <method>', 'of a delete')
+      new Option('--delete-method <method>', 'HTTP method of a delete')
         .choices(['DELETE', 'POST', 'PUT', 'PATCH'])
         .default('DELETE'),
     )
-    .option('--delete-path <path>', 'of a delete (default: --record-path)')
+    .option('--delete-path <path>', 'path of a delete (default: --record-path)')
     .option('--delete-body <json>', 'template or @file, with {api_id} or the key column (default: none)')
     .addOption(
       new Option('--new', 'start a state: the API has none of these records, or only the listed ones').conflicts(
@@ -90,13 +90,13 @@ export function syncOptions(command: Command): Command {
     .addOption(new Option('--spelling <what>', 'another spelling of a known key is a new record').choices(['new']))
     .option('--yes', 'send despite an objection to the file')
     .option('--max-wait <time>', 'end the wait after this time, such as 2h; the calls go on', parseWait)
-    .option('--partition-key <key>', 'the account')
+    .option('--partition-key <key>', 'the account of the calls')
     .option('--queue <name>', 'the queue of the calls')
     .option('--json', 'write the result as JSON to stdout');
   const { options } = clientCommand(fileOptions(command));
   const shared = (name: string): Option => options.find((option) => option.name() === name)!;
   shared('key-column').makeOptionMandatory();
-  shared('body').description = 'of a create: JSON template with {column}, or @file (default: all columns)';
+  shared('body').description = 'body of a create: JSON template with {column}, or @file (default: all columns)';
   shared('dry-run').description = 'read --list, and print the plan and its first requests; change nothing';
   // These two options are about equal rows. Each row of a sync has its own key, so no two are equal.
   for (const name of ['merge-equal', 'same-url']) shared(name).hideHelp();

@@ -6,6 +6,9 @@
  * But the service still has the recent jobs of every sync to the same upstream, account and path. So a run with a new
  * state file first reads these jobs, newest first, and finds the POST of `mug`. The run then sends nothing, unless
  * `--list` or `--adopt` accounts for that record, or `--recreate` says that the API has lost it.
+ *
+ * Two states that both exist do not know of each other. If a key moves between them at an API that upserts, one state
+ * writes `mug`, and the other can then delete it.
  */
 
 import { counted } from '../../system/counted.ts';

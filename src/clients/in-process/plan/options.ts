@@ -87,7 +87,7 @@ export function localOptions(command: Command): Command {
     )
     .option('--packs', 'let rows share the calls to the bulk endpoints of the preset')
     .option('--pack <json>', 'a bulk endpoint whose calls rows share, as JSON or @file; repeatable', collect)
-    .option('--database <url>', 'keep the calls in this PostgreSQL database instead of the embedded one');
+    .option('--database <url>', 'keep the calls in this PostgreSQL, not in .sluice; DATABASE_URL is ignored');
 }
 
 function collect(text: string, before: readonly string[] = []): string[] {

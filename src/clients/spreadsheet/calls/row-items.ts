@@ -5,6 +5,10 @@
  * The item's idempotency key is `row-` and a digest, so the same row gets the same key in every run, and is not sent
  * twice. The key comes from the upstream and account, the method, the path, the body, the cells in the headers, and the
  * cell of `--key-column`. It does not depend on the position of the row, the order of the columns, or any other option.
+ *
+ * A header's name and fixed text are not in the key. After a change to them, `run` sends only waiting and retried rows,
+ * with new keys, and the other rows become `conflict`. Without a service, a new header that has no `{column}` belongs
+ * to the upstream, and changes no item.
  */
 
 import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';

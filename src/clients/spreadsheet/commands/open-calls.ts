@@ -36,6 +36,9 @@ export type OpenOptions = FileOptions &
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 
+const emptyHelp =
+  'for an empty cell, omit its member from the body, send null, or keep it as "" (default: keep, but an objection in a PUT or PATCH)';
+
 export function fileOptions(command: Command): Command {
   return command
     .option('--body <json>', 'JSON template with {column}, or @file (default: the columns that the path does not use)')
@@ -44,16 +47,16 @@ export function fileOptions(command: Command): Command {
       "'Name: value', with {column} for a cell; repeatable",
       (header, earlier: string[] = []) => [...earlier, header],
     )
-    .addOption(new Option('--empty <value>', 'an empty cell in the body; a PUT or PATCH asks').choices(emptyModes))
+    .addOption(new Option('--empty <value>', emptyHelp).choices(emptyModes))
     .addOption(new Option('--empty-query <what>', 'send a write whose query has empty cells').choices(['send']))
     .addOption(
       new Option(
         '--same-url <what>',
-        'send rows that add different values to one URL, and replace no waiting call',
+        'the calls add values to one URL, such as notes: send each row, and replace no waiting call',
       ).choices(['send']),
     )
     .addOption(
-      new Option('--apostrophes <what>', "the ' that Sluice has put into an output's cell").choices(['remove', 'keep']),
+      new Option('--apostrophes <what>', "the ' before a formula in an output's cell").choices(['remove', 'keep']),
     )
     .option('--key-column <column>', 'the column that identifies a row')
     .option('--merge-equal', 'send one call for rows with the same POST, also in a later file')
@@ -61,24 +64,22 @@ export function fileOptions(command: Command): Command {
     .option('--sheet <name>', 'sheet of a workbook, by name or number (default: the first)')
     .addOption(new Option('--rows <which>', 'whether to send rows that a filter hides').choices(['visible', 'all']))
     .addOption(
-      new Option('--stray-rows <what>', 'send rows that look like a footer, a sum or a piece').choices(['send']),
+      new Option('--stray-rows <what>', 'send rows that look like a footer, a sum or half a row').choices(['send']),
     )
     .option('--delimiter <character>', 'separator of cells, or "tab" (default: from the content)')
     .addOption(
-      new Option('--quotes <kind>', 'csv: quotes enclose cells; text: they are ordinary characters').choices([
-        'csv',
-        'text',
-      ]),
+      new Option('--quotes <kind>', 'csv: quotes enclose cells; text: they are plain text').choices(['csv', 'text']),
     )
     .option('--encoding <name>', 'encoding of the file, such as windows-1252 (default: UTF-8)')
     .option('--header-row <number>', 'the row with the names of the columns (default: from the content)', wholeNumber)
-    .addOption(new Option('--nulls <what>', 'what a cell with \\N or NULL is').choices(nullModes))
+    .addOption(new Option('--nulls <what>', 'read \\N and NULL as empty cells, or as text').choices(nullModes))
     .addOption(new Option('--merged-cells <what>', 'whether merged cells repeat their value').choices(mergedModes))
     .option('--dry-run', 'print the first requests, the number of calls and the expected time; send nothing');
 }
 
 export function columnsOption(): Option {
-  const description = 'whether rows with other columns, or with 12.5 for 12.50, are the same rows';
+  const description =
+    'a row differs from its earlier call only by added or removed columns, or by 12.5 for 12.50. same: do not send it again; new: send it as a new row';
   return new Option('--columns <rows>', description).choices(['same', 'new']);
 }
 

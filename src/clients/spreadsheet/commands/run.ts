@@ -49,7 +49,7 @@ Exit codes:
   ${exitCodes.held}    the remaining calls are held, stopped or keep failing, or the first 10 calls all failed
   ${exitCodes.interrupted}  interrupted; the same command continues
 ${clientHelp}
-  SLUICE_DATA_DIR where a run without a service keeps its calls and answers (./.sluice)`;
+  SLUICE_DATA_DIR  where a run without a service keeps its calls and answers (./.sluice)`;
 
 const whereToSend = [
   "to send rows without a service, add --to 'POST https://api.example.com/path'",

@@ -71,10 +71,12 @@ interface SubmitOptions extends LineOptions, FileOptions, ServiceOptions {
   readonly columns?: 'same' | 'new';
 }
 
+const undoneHelp = "a later POST has undone a row's DELETE. send: repeat the row; keep: leave it unsent";
+
 export function submitCommand(): Command {
   const command = clientCommand(
     fileOptions(lineOptions(new Command('submit').argument('<file>', 'the file; - for stdin')))
-      .addOption(new Option('--undone <what>', 'a DELETE that a later POST has undone').choices(['send', 'keep']))
+      .addOption(new Option('--undone <what>', undoneHelp).choices(['send', 'keep']))
       .addOption(columnsOption())
       .option('--yes', 'go on despite an objection, without a question')
       .option('--wait', 'follow the batch to its end')

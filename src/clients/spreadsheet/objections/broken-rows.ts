@@ -4,6 +4,8 @@
  *
  * Many programs leave out the empty cells at the end of a line. So one short line that is no such piece makes all short
  * lines of the file ordinary.
+ *
+ * A cut within the last cell of a row, or between two rows, leaves no short line, and goes unnoticed.
  */
 import { sentence, wording } from '../../../system/text-file/sentence.ts';
 import type { Row } from '../table/table.ts';

@@ -5,6 +5,8 @@
  * Real records are irregular too, so a row needs two such signs, and only three kinds of row are suspects: the first
  * and the last rows without a value, and rows with a sum of the numbers above them. All other rows are records.
  * Skipping a row on a guess could lose a real call, so the user decides. broken-rows.ts finds the pieces of a record.
+ *
+ * In a table of one or two columns, a footer can have too few signs, and pass unnoticed.
  */
 import { excerpt } from '../../../system/text-file/file-error.ts';
 import { sentence, wording } from '../../../system/text-file/sentence.ts';

@@ -4,6 +4,8 @@
  *
  * `1/2/2027` is a day in January or in February, so the readings come in two lists, one for each order. A reading
  * names its order. So `1/2/2027` matches `2027-01-02` and `2027-02-01`, but it never matches `2/1/2027`.
+ *
+ * A month's name, a rounded number and an integer of over 15 digits match no other spelling, so they make a new row.
  */
 import { percentDecoded } from '../../../system/request/percent-decoded.ts';
 import { normalForms } from '../calls/normal-forms.ts';

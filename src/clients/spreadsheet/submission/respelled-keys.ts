@@ -7,6 +7,9 @@
  * A stored idempotency key has only a digest of its cell. Usually the stored request shows the cell, and then every
  * spelling is found. Otherwise the usual spellings of each new cell are hashed and tried against the digests, which is
  * slower.
+ *
+ * That second way finds that `121` was `121.0`, but not that it was `121.0000`, or that `ada@example.com` was
+ * `Ada@Example.com`. Such a row gets a second POST.
  */
 
 import { notSentWords } from '../../../system/text-file/not-sent.ts';

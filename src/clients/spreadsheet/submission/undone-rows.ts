@@ -8,6 +8,8 @@
  * 1. Collect the deleted records: from the service's list of calls, or from this file's rows if they are the DELETEs.
  * 2. Read the POSTs to the same collections, such as `/customers`, and search their bodies and answers for those ids.
  * 3. Return the rows whose POST has made a deleted record, or whose DELETE was followed by such a POST.
+ *
+ * The ids are only evidence, so a script should not keep `--undone send`.
  */
 
 import { sentence, wording } from '../../../system/text-file/sentence.ts';

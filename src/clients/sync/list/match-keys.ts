@@ -7,6 +7,9 @@
  * - `other_key` or `unlisted`, if it lists no `mug`, and record 17 has another key or is missing.
  *
  * The entry is `matchKeys`, and `matchOf` decides one key. It is pure; `take-facts.ts` acts on the matches.
+ *
+ * The state forgets a key once the API confirms its DELETE. If the API has kept the record, and the run is killed or
+ * its last fetch fails, later runs count that record as "only at the API".
  */
 import { idOf, lastIdOf, type SyncRecord } from '../record.ts';
 import type { Source } from '../source.ts';

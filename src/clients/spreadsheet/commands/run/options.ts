@@ -33,6 +33,9 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
 /** A range is expanded in memory. This is the number of rows that a sheet can have. */
 const maxRows = 1_048_576;
 
+const secretsHelp = 'a token has changed since the last run, but its account has not: use the earlier answers';
+const undoneHelp = "a later call has undone a row's POST or DELETE. send: repeat the row; keep: leave it unsent";
+
 export function runOptions(command: Command): Command {
   command
     .option('--to <request>', "'[METHOD] URL' of the calls, with {column} for a cell; needs no service")
@@ -41,11 +44,11 @@ export function runOptions(command: Command): Command {
     .option('--strict', 'at any objection, such as hidden rows, exit with 2 without a question')
     .option('--yes', 'go on despite an objection, without a question')
     .addOption(columnsOption())
-    .addOption(new Option('--spelling <rows>', 'send a row with the key 007 although 7 was sent').choices(['new']))
-    .addOption(new Option('--secrets <account>', 'a changed secret belongs to the same account').choices(['same']))
-    .addOption(new Option('--undone <what>', 'a DELETE or POST that a later call has undone').choices(['send', 'keep']))
+    .addOption(new Option('--spelling <rows>', 'POST the key 007 as new, although 7 was sent').choices(['new']))
+    .addOption(new Option('--secrets <account>', secretsHelp).choices(['same']))
+    .addOption(new Option('--undone <what>', undoneHelp).choices(['send', 'keep']))
     .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
-    .option('--first <calls>', 'send at most this many calls, and leave the other rows to a later run', wholeNumber)
+    .option('--first <calls>', 'send at most this many calls; the rest show as rejected until a later run', wholeNumber)
     .option('--retry', 'send the failed rows again, although they are unchanged')
     .option(
       '--held-done [rows]',
@@ -57,8 +60,8 @@ export function runOptions(command: Command): Command {
       'send the held rows again, although they may have taken effect; all, or a list',
       parseRowNumbers,
     )
-    .option('--again', 'send everything anew')
-    .option('--keep-going', 'do not stop if the first 10 calls all fail');
+    .option('--again', 'send all rows again, even the POSTs that have succeeded')
+    .option('--keep-going', "do not stop if the first 10 calls all fail, or wait for a follow rule's polls");
   clientCommand(lineOptions(fileOptions(localOptions(command)))).addOption(
     new Option('--format <format>', 'form of the lines (default: by their content)').choices(['sluice', 'openai']),
   );

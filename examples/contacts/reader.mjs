@@ -22,7 +22,12 @@ async function storeResult(db, { idempotency_key, state, reason, message, suspec
   if (metadata?.kind === 'update' && body?.id) await welcome(db, metadata.contact, body.id);
 }
 
-/** The dependent call. It needs the id that the CRM gave to the contact. */
+/**
+ * The dependent call. It needs the id that the CRM gave to the contact.
+ *
+ * An update whose path needs that id works the same way. Until the id is known, keep the change, and mark the contact. Add one
+ * update here for a marked contact, and lock its row in both steps. If the API refuses the create, the next change adds a new one.
+ */
 async function welcome(db, contact, crmId) {
   const first = await db.query('UPDATE contacts SET crm_id = $2 WHERE id = $1 AND crm_id IS NULL', [contact, crmId]);
   if (first.rowCount === 0) return;

@@ -2,6 +2,9 @@
 -- the last response says that 10,000 tokens are left. A call that costs 4,000 is running, and the next jobs cost 2,500
 -- each. This file reads these three numbers, and fn.calls_within_quota (quota.sql) concludes that two more calls may
 -- start.
+--
+-- Only the first job of a pack is compared with the reported quota. So if 1,000 tokens are left, a pack of five jobs
+-- that cost 400 each still starts. The defined rate limits count the whole pack.
 
 -- The amounts of the last report, each with its reset. limit_name: the rate limit that says what a job costs.
 create function fn.token_quotas(target sluice.targets)

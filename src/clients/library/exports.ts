@@ -1,6 +1,7 @@
 /**
  * The exports of a batch that come in one response. They have no last line, and a proxy can end a broken response as if it were
  * whole. So the client counts them, wherever the batch says how long they must be.
+ * With a filter, a hidden cut goes unnoticed. `batchItems` is complete with any filter.
  */
 import type { AnswerOptions } from './answers.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';

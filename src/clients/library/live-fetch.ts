@@ -1,4 +1,9 @@
-/** A `fetch` that sends every request through the gateway, for SDKs whose base URL cannot have a path. It repeats nothing. */
+/**
+ * A `fetch` that sends every request through the gateway, for SDKs whose base URL cannot have a path. It repeats nothing.
+ *
+ * It serves one upstream. Slack's `filesUploadV2` also calls `https://files.slack.com`, which needs a second upstream with the
+ * `Authorization` header. Give that SDK no key, but a function that chooses the `fetch` for each host.
+ */
 import { checkNames } from './known-options.ts';
 import { headerBytes } from './request-key.ts';
 import type { Transport } from './transport.ts';

@@ -8,6 +8,10 @@
  * calls are evenly spaced, the database then reserves them for this worker (sql/claim/next-calls.sql). The worker must
  * still lease each job as usual, with a claim.
  *
+ * Under a pace, each replica needs slots for the whole rate: 5 calls a second that take 10 s each need more than 50.
+ * Without a pace, each replica may connect for the same call. If the unused connections make the server refuse calls,
+ * `"pace": "even"` or a larger `slack_ms` helps.
+ *
  * The worker tells this class what happens through `called`, `claimed` and `during`.
  */
 import type { Database } from '../../db/database.ts';

@@ -78,6 +78,7 @@ function dropsCredentials(author: AccountWrite['author'], before: StoredAccount,
 /**
  * An application's own rotated tokens stay, so that an earlier PUT cannot bring an old one back. But if an operator has given
  * another refresh token, the application's old one would stand for the successor of the operator's.
+ * So after an operator's change, a PUT discards the rotated token unless it repeats the stored `refresh_token`.
  */
 async function ownsRotatedTokens(
   { vault }: DefinitionDependencies,

@@ -1,4 +1,7 @@
-/** Lists the accounts that cannot send before the others (sql/reports/troubled-accounts.sql). */
+/**
+ * Lists the accounts that cannot send before the others (sql/reports/troubled-accounts.sql). An account with one bad job and
+ * little other work can also be listed as `failing`.
+ */
 import type { z } from 'zod';
 import type { Queryable } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';

@@ -1,4 +1,10 @@
-/** Which headers pass the gateway, in each direction. The sender adds the upstream's headers and credentials. */
+/**
+ * Which headers pass the gateway, in each direction. The sender adds the upstream's headers and credentials.
+ *
+ * Beyond the differences in docs/reference/live-calls.md, the URL is normalised as `fetch` does it, header names are in lower
+ * case, and repeated request headers are joined. `Accept-Encoding` becomes `identity`, and a missing `User-Agent` is added.
+ * The response gains `Date`, `Vary`, and headers for browsers and proxies.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { LiveResponse } from '../../engine/io/live/exchange.ts';
 import { harmlessDownload } from '../../http/harmless-download.ts';

@@ -1,6 +1,7 @@
 /**
  * Makes the links of a response lead to the gateway. A caller that followed one to the API would leave the quota, and would take
  * its Sluice key along. No header of the result describes other bytes than the caller gets.
+ * Secrets are redacted first, so a link is not recognised if `base_url` contains the value of a secret.
  */
 import type { LiveResponse } from '../../engine/io/live/exchange.ts';
 import { codingsOf } from '../../engine/io/outbound/content-coding.ts';

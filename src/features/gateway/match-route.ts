@@ -1,6 +1,10 @@
 /**
  * Finds the upstream under whose limits a live call counts. Servers differ in which spellings of a path they treat as equal, so
  * a route matches if any server could read the path as its pattern. The path that is sent does not change.
+ *
+ * A throttle closes only the upstream of the route, for all accounts unless it has a limit with `by_partition`. `rate_headers`
+ * must be set on both upstreams. A route cannot match a method. So at GitHub, a call that creates content must name the upstream
+ * `github-content` itself, with the header `Sluice-Cost: 1, github=5`.
  */
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import { decodePath } from '../../system/request/path-segments.ts';

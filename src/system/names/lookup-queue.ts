@@ -1,6 +1,7 @@
 /**
  * Decides which name is looked up next. libuv runs `getaddrinfo` on only half of its threads, and cannot cancel it, so two names
  * without an answer would keep all others waiting. The lookups therefore wait here, where a quick one can go first.
+ * `UV_THREADPOOL_SIZE=16` allows eight lookups at a time. A stalled lookup can delay the exit of the process by 10 s.
  */
 import type { Clock } from '../clock.ts';
 

@@ -4,6 +4,9 @@
  * these jobs are in doubt, and do not simply fail. If they are repeatable, they go again in packs of half the size. A
  * 413 splits them too, and a 429 means for each job what it means for the call.
  *
+ * A rule that calls a 409 a success applies only to a job that was sent alone. With 403 in `split_on`, a pack also splits
+ * if the whole quota is spent, so its jobs need more calls after the reset.
+ *
  * The worker, the advice, and a new judgement of stored responses all use this file. docs/reference/packs.md lists the
  * common cases.
  */

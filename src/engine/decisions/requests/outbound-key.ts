@@ -60,7 +60,7 @@ export function outboundKeyOf({ pack, tenant, idempotencyKey: key, keySource, fr
   return pack ? `${derivedPrefix}pack-${pack.id}` : outboundKey({ tenant, key, keySource, freshKeys });
 }
 
-/** The value of the upstream's idempotency header. */
+/** The value of the upstream's idempotency header. A `uuid` is the first 16 bytes of the key's SHA-256, as version 4. */
 export function headerKeyOf(call: KeyedCall, { key_format }: Pick<Upstream, 'key_format'>): string {
   const key = outboundKeyOf(call);
   return key_format === 'uuid' ? uuidV4({ random: createHash('sha256').update(key).digest().subarray(0, 16) }) : key;

@@ -3,6 +3,9 @@
  * connection only when all this is done, and only then checks that the rate limit still admits the call. So no slow step
  * lies between that check and the write.
  * Each step has the time of `connect_timeout_ms`. The limit for all steps together is the call's (call.ts).
+ *
+ * A refused client certificate does not always show here. nginx responds with a 400, which fails the job, and a server that
+ * hangs up without a TLS alert causes an unknown outcome.
  */
 import type { Socket } from 'node:net';
 import type { SecureContext, TLSSocket } from 'node:tls';

@@ -176,6 +176,7 @@ export class Route {
   /**
    * Sends directly, or through a CONNECT tunnel of the proxy. Some proxies refuse a tunnel to a plain http origin. This
    * request and all later ones then go to the proxy itself, with the full URL as their path.
+   * Without a tunnel, the rate limit's `slack_ms` must also cover the time in which the proxy connects.
    */
   #dispatch(...[request, begin, end]: Parameters<Route['send']>): void {
     const proxy = this.#proxy;

@@ -140,6 +140,8 @@ export function failed({ failures, isUnconfirmed, usableForMs }: TokenLease, fai
 
 /**
  * Signs the assertion that `oauth2_jwt_bearer` trades for a token (RFC 7523, 2.1 and 3). No message repeats a part of the key.
+ * For Google, `issuer` is the `client_email` of the key file. For Salesforce, `issuer` is the consumer key, `subject` is
+ * the user name, and `audience` is `https://login.salesforce.com`.
  * @param credentials with their secrets filled in
  */
 async function signAssertion(credentials: JwtCredentials, nowWallMs: number): Promise<string | NotSent> {

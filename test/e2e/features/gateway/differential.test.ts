@@ -1,6 +1,6 @@
 /**
  * Makes each drawn call directly and through the gateway, and compares what node:http reads at both ends. The comparison
- * may allow only what docs/reference/live-calls.md lists.
+ * may allow only what docs/reference/live-calls.md and src/features/gateway/headers.ts list.
  * `FUZZ_SEED=2 FUZZ_RUNS=1000` draws other and more calls.
  */
 

@@ -1,7 +1,7 @@
 /**
  * The providers' own SDKs judge the gateway. Each makes its calls twice to one API on loopback: directly, and through the gateway
  * with the provider's preset. The requests at the API, the headers of the responses and the SDK's results must be equal, apart from
- * the changes that the guide and docs/reference/live-calls.md list.
+ * the changes that the guide, docs/reference/live-calls.md and src/features/gateway/headers.ts list.
  */
 
 import t from 'tap';

@@ -51,7 +51,10 @@ export interface ResponseContext {
 
 /** Errors that say the grant is dead: the standard's, GitHub's and Slack's. */
 const deadGrant = new Set(['invalid_grant', 'bad_refresh_token', 'invalid_refresh_token']);
-/** The errors that need a person: those above, and the others of RFC 6749, 5.2. Any other error counts as temporary. */
+/**
+ * The errors that need a person: those above, and the others of RFC 6749, 5.2. Any other error counts as temporary, even
+ * Zoho's `invalid_code` and Microsoft's `interaction_required`, which need new consent.
+ */
 const refusals = new Set([
   ...deadGrant,
   'invalid_request',

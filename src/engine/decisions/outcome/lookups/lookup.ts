@@ -6,6 +6,9 @@
  *
  * A wrong `applied` loses a call, and a wrong `absent` doubles one. So any response that leaves room for a mistake is
  * `unclear`. `decide-lookup.ts` decides what follows for the job.
+ *
+ * No response reveals a search that reads a log. MediaWiki, for example, adds a page to its recent changes after it has
+ * saved the page. After a crash in between, a search of these changes says `absent` for ever.
  */
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements } from '../../../../system/json/json-spans.ts';

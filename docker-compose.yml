@@ -7,7 +7,14 @@
 # Everything listens on this machine only: Sluice on the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
 services:
   postgres:
-    # PostgreSQL 18 needs another volume and path: see docs/reference/hosting.md#move-the-compose-database-to-postgresql-18.
+    # The image of PostgreSQL 18 cannot read this volume. Before a first start, you need only step 2 to use it.
+    # 1. docker compose stop sluice-1 sluice-2 sluice-3
+    #    docker compose exec -T postgres pg_dump -U sluice --format=custom --schema=sluice --schema=sluice_migrations > sluice.dump
+    # 2. Write `postgres:18` and `postgres18:/var/lib/postgresql` here, and add `postgres18:` to `volumes` at the end.
+    # 3. docker compose up -d --wait postgres
+    #    docker compose exec -T postgres pg_restore -U sluice --dbname=sluice < sluice.dump
+    # 4. Start the replicas, and send POST /admin/resume with {"unfinished": "send"}.
+    # Keep your edit when you update this file, or Sluice returns to the old volume and repeats its waiting calls.
     image: postgres:17
     environment:
       POSTGRES_USER: sluice

@@ -1,4 +1,4 @@
-/** `sluice copy-keys`: prepares a cell to take over upstreams from another one (docs/guides/cells.md). */
+/** `sluice copy-keys`: prepares a cell to take over upstreams from another one (deploy/cells/README.md). */
 
 import { Command } from 'commander';
 import { loadConfig } from '../config.ts';

@@ -75,7 +75,7 @@ async function sealColumn(database: Database, vault: Vault, { table, column }: S
 
 /**
  * Counts the values under other keys than the first. It skips empty values, which stand for credentials that only
- * another database has (docs/guides/cells.md).
+ * another database has (deploy/cells/README.md).
  */
 async function countLeft(database: Database, vault: Vault): Promise<Reencrypted['left']> {
   const values = sealedColumns.map(({ table, column }) => `select ${column} as sealed from sluice.${table}`);

@@ -7,7 +7,7 @@ import { version } from '../../../src/system/version.ts';
 import { needsCommit, releaseFile } from './previous-version.ts';
 
 /** The commit of the latest release that can run beside this version. null: there is none, so a copy of this build stands in. */
-const compatibleRelease: string | null = null;
+const compatibleRelease: string | null = '5baac38b2';
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The options of a test that uses the older build. */

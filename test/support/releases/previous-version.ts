@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { version } from '../../../src/system/version.ts';
 
 /** The latest release. */
-export const previousVersion = 'b18150e4';
+export const previousVersion = '5baac38b2';
 const oldestPackages = '42f90fb0';
 /** The first releases import these packages, but their command lines do not use them. */
 const absentPackages = ['@fastify/under-pressure', '@fastify/swagger-ui'];

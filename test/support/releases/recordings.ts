@@ -22,6 +22,7 @@ export const releases = [
   'd862c587',
   '42f90fb0',
   'b18150e4',
+  '5baac38b2',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

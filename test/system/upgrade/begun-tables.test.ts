@@ -9,7 +9,7 @@ import { json, startRecordingApi } from '../../support/recording-api.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { Stage } from '../../support/stage.ts';
 
-const releases = { '2.0.0': '42f90fb0', '3.0.0': 'b18150e4' };
+const releases = { '2.0.0': '42f90fb0', '3.0.0': 'b18150e4', '4.0.0': '5baac38b2' };
 
 async function setup(t: Test, release: string) {
   let lastId = 0;

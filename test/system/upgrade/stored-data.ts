@@ -68,6 +68,10 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   const warns = (poll: object) => /Each repeat after a/.test(Reflect.get(poll, 'advice') ?? '');
   if (warns(now) && !warns(then))
     now = { ...now, advised_requests: Reflect.get(now, 'advised_requests')?.slice(0, -1) };
+  // The test reads without a worker, which a poll of 4.0.0 did not list among its problems.
+  const isNoWorkers = ({ kind }: { kind: string }) => kind === 'no_workers';
+  if (at === '.problems' && Array.isArray(then) && Array.isArray(now) && !then.some(isNoWorkers))
+    now = now.filter((problem) => !isNoWorkers(problem));
   const names = Array.isArray(then) ? [...then.keys(), 'length'] : Object.keys(then);
   return names.flatMap((name) => differences(Reflect.get(then, name), Reflect.get(now, name), `${at}.${name}`));
 }

@@ -28,7 +28,7 @@ interface Nightly {
 }
 
 /** 1.11.0 is the first release with `--list`. */
-const releases = { '1.11.0': '29939b20', '3.0.0': 'b18150e4' };
+const releases = { '1.11.0': '29939b20', '3.0.0': 'b18150e4', '4.0.0': '5baac38b2' };
 const login = 'robot@example.org';
 const pageSize = 2;
 let upstreams = 0;

@@ -68,10 +68,11 @@ begin
 end $$;
 
 -- Picks the jobs that could have been sent by now, and whose repeat could act twice. The receiver of a callback knows a
--- repeat, and a job that follows an operation only polls.
+-- repeat, and a job that follows an operation only polls. A job past its deadline expires, and is not repeated.
 create function fn.risky_repeats(p_jobs uuid[]) returns setof sluice.jobs language sql stable as $$
   select j.* from unnest(p_jobs) u (id) cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
    where (j.run_at > (select fn.at_us(fn.clock_us()))) is not true and j.operation is null
+     and (j.expires_at <= (select fn.at_us(fn.clock_us()))) is not true
      and not fn.is_callback(j.key_source, j.idempotency_key)
      and (not fn.is_safe_under_new_key(j.id, 'unknown')
           or j.method not in ('POST', 'PATCH') and not j.supersede and not fn.has_repeatable_entry(j.id))  -- a bulk PUT

@@ -57,6 +57,7 @@ begin
              'isRetried', greatest(p_decided, j.call_asked_at) > last.ended_at is true,
              'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id),
              'isUnconfirmed', a.code = 'unconfirmed' is true, 'followsFailure', fn.follows_failure(p_job, a.epoch),
+             'isAssumed', a.code = 'restored' is true,
              -- The API has replayed a stored 5xx for the idempotency key, so another repeat would get the same.
              'isFutile', a.code = 'replayed' and a.status >= 500 and a.rule is null and a.pack_id is null
                          and a.ended_at > coalesce(j.retried_at, '-infinity'),

@@ -113,6 +113,8 @@ interface LastCall {
   readonly isRepeatable: boolean | null;
   /** The call got an error, but may still have taken effect. If a lookup finds no record, the job is sent again. */
   readonly isUnconfirmed?: boolean;
+  /** The call was only assumed after a restore. Sluice may never have made it. */
+  readonly isAssumed?: boolean;
   /** The API replayed a 5xx that it has stored under the idempotency key, so a repeat would get the same error. */
   readonly isFutile?: boolean | null;
   /** A later lookup has found the job's record, but the record is unfinished or needs a person. */

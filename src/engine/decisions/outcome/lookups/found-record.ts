@@ -5,6 +5,7 @@
  * So an entry of `lookups` can have `rules`, which read the record as `success`, `fail` or `hold`. If none of its rules
  * matches, the API may still be working, and the job looks again later. By default, it is held after an hour.
  */
+import { parseJson, valueAt } from '../../../../system/json/json-pointer.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { Lookup } from '../../../model/definitions/lookup.ts';
 import { pollPauseMs } from '../retry-policy.ts';
@@ -16,7 +17,7 @@ export interface RecordDecision {
   readonly verdict: NonNullable<LookupResult['verdict']>;
   readonly next: Next;
   readonly error: string | null;
-  /** The record has failed, and an earlier call may have left it. So it proves nothing about the last call. */
+  /** An earlier call may have left the record, so it proves nothing about the last call. */
   readonly mayBeOld?: boolean;
 }
 
@@ -34,7 +35,12 @@ const shortestPauseMs = 1000;
 
 const mayBeOfEarlierCall = 'but the API has reported a failure of an earlier call, which may have left that record';
 
-export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Lookup, record: Buffer): RecordDecision {
+export function decideRecord(job: SettledJob, upstream: Upstream, entry: Lookup, record: Buffer): RecordDecision {
+  const { rules } = entry;
+  const differing = job.lastCall?.isAssumed ? findDifference(job, entry, record) : undefined;
+  if (differing !== undefined) {
+    return { ...held(`a record with another "${differing}", which may be older than this job`), mayBeOld: true };
+  }
   // The API has already reported a failure for this job. The record may be left from that failure, and not from the
   // last call.
   const followsFailure = job.lastCall?.followsFailure === true;
@@ -53,6 +59,24 @@ export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Loo
       return { verdict: 'failed', next, error: found(judged) };
     }
   }
+}
+
+/**
+ * After a restore, each waiting job searches, although most were never sent. So a record with the job's reference may
+ * come from an earlier upsert or import. This names a member beside the reference that has another value in the record.
+ */
+function findDifference({ body }: SettledJob, { key, record_key = key }: Lookup, record: Buffer): string | undefined {
+  const holder = (json: string, pointer: string) => Object(valueAt(parseJson(json), pointer.replace(/\/[^/]*$/, '')));
+  const stored = holder(record.toString(), record_key);
+  return Object.entries(holder(body!, key)).find(([name, value]) => differ(value, stored[name]))?.[0];
+}
+
+/** Only plain values count. An API may respell them: 12.5 as "12.50", an address in lower case, or a time in UTC. */
+function differ(sent: unknown, stored: unknown): boolean {
+  if (typeof sent === 'object' || typeof stored === 'object' || stored === undefined) return false;
+  const [a, b] = [String(sent).toLowerCase(), String(stored).toLowerCase()];
+  const isTime = /^\d{4}-\d\d-\d\d/.test(a);
+  return a !== b && Number(sent) !== Number(stored) && !(isTime && Date.parse(a) === Date.parse(b));
 }
 
 function lookUpAgain({ lastCall, firstSentAgeMs }: SettledJob, upstream: Upstream): RecordDecision {

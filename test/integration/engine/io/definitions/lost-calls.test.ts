@@ -90,6 +90,49 @@ t.test('a check finds the records that exist, also of jobs from the pause, and s
   t.same(await s.states(), { succeeded: 'abcd' });
 });
 
+t.test('a record with other values confirms no call that was only assumed, and a retry sends that call', async (t) => {
+  const s = await setup(t);
+  await s.add(order('a', { body: { ref: 'a', price: 12 } }));
+  await s.check();
+  const older = response(200, { orders: [{ ref: 'a', price: 10 }] });
+  t.same(await s.repeat(1, () => older), ['GET /orders?ref=a']);
+  t.same(await s.states(), { held: 'a' });
+  await s.retryHeld();
+  await passTime(s, 3_600_000);
+  t.same(await s.repeat(2, ({ method }) => (method === 'POST' ? created : older)), [
+    'GET /orders?ref=a',
+    'POST /orders',
+  ]);
+  t.same(await s.states(), { succeeded: 'a' });
+});
+
+t.test('a record that only spells the values differently confirms an assumed call', async (t) => {
+  const s = await setup(t);
+  const sent = { price: 12.5, email: 'Ada@example.com', due: '2026-03-02T10:00:00+01:00', password: 'x', tags: ['b'] };
+  await s.add(order('a', { body: { ref: 'a', ...sent } }));
+  await s.check();
+  const stored = {
+    id: 7,
+    price: '12.50',
+    email: 'ada@example.com',
+    due: '2026-03-02T09:00:00Z',
+    password: null,
+    tags: [],
+  };
+  await s.repeat(1, () => response(200, { orders: [{ ref: 'a', ...stored }] }));
+  t.same(await s.states(), { succeeded: 'a' });
+});
+
+t.test('a job whose deadline has passed during the pause is not held, so no retry of held jobs sends it', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(order('a', { expires_at: new Date(Date.now() + 3_600_000).toISOString() }));
+  await s.restore();
+  await passTime(s, 7_200_000);
+  await s.check();
+  t.equal((await s.retryHeld()).changed, 0);
+  t.same(await s.drain(created), []);
+});
+
 t.test('an absence proves nothing until `absent_after_s` have passed since the resume', async (t) => {
   const s = await setup(t);
   await s.add(order('a'));

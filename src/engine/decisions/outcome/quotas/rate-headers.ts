@@ -110,11 +110,14 @@ export function readQuota(form: RateHeaderForm, headers: Headers, context: Conte
  * Whether Retry-After only repeats the reset of a quota with calls left, as Flask-Limiter does on every response. Both
  * headers are rounded to seconds, and a server may also send a Date that is a second old. The result does not
  * depend on `rate_headers`, which is off by default.
+ *
+ * A wrong `true` fails a backlog, so two cases give `false`, in which a pause costs little. In the last tenth of a
+ * quota, the call may need more points than are left. And a wait of two seconds may equal a reset by chance.
  */
 export function repeatsReset(headers: Headers, nowMs: number): boolean {
   const wait = parseRetryAfter(waitsInHeaders(headers), { responseDate: headers.date, nowMs, capMs: Infinity });
-  if (wait.kind !== 'delay') return false;
+  if (wait.kind !== 'delay' || wait.ms <= 2_000) return false;
   const quotas = readers.auto(headers, parseHttpDate(listOf(headers, 'date'), nowMs) ?? nowMs);
-  if (quotas.some(({ remaining }) => (remaining ?? 0) < 1)) return false;
+  if (quotas.some(({ remaining, size }) => (remaining ?? 0) < Math.max(1, (size ?? 0) / 10))) return false;
   return quotas.some(({ reset }) => reset && reset.resetMs >= wait.ms - 1_000 && reset.resetMs <= wait.ms + 2_000);
 }

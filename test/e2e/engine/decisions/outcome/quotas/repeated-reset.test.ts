@@ -64,6 +64,13 @@ t.test('a 403 is a throttle unless its Retry-After is the reset of a quota with 
   t.notOk(isThrottle({ ...limiterHeaders(), 'retry-after': 'Mon, 02 Mar 2026 10:00:00 GMT' }), 'a date');
   t.ok(isThrottle(limiterHeaders({ retryAfter: 60 })), "GitHub's secondary limit");
   t.ok(isThrottle(limiterHeaders({ remaining: 0 })), 'no call is left');
+  t.ok(isThrottle(limiterHeaders({ remaining: 99 })), 'the call may cost more points than are left');
+  t.notOk(isThrottle(limiterHeaders({ remaining: 100 })));
+  t.ok(
+    isThrottle(limiterHeaders({ resetSeconds: 2, retryAfter: 2 })),
+    "a burst limit's wait can equal a reset by chance",
+  );
+  t.notOk(isThrottle(limiterHeaders({ resetSeconds: 3, retryAfter: 3 })));
   t.ok(isThrottle({ ...limiterHeaders(), ratelimit: '"burst";r=0;t=3600' }), 'another quota is empty');
 });
 

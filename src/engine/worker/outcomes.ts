@@ -75,7 +75,7 @@ export class Outcomes {
     const { calls, closures, settler, journal, logger } = this.#parts;
     const { job, permit } = call;
     // Adds to the outcome what the worker knows: the call's times, this API's earlier responses, and its OAuth token.
-    const seen = this.#responses.note(call.target, permit.checkTimes(outcome));
+    const seen = this.#responses.note(call.target, job, permit.checkTimes(outcome));
     let row = job.token === undefined ? seen : { ...seen, tokenVersion: job.token.version };
     if (row.permitUnused && permit.hasRunOut) {
       journal.permitsExpired(1);

@@ -5,11 +5,14 @@
  * the rate, and is not down. The database does not record such successes, so the outcome carries `acceptedAgoMs: 50`.
  * This class also compares the duration of each call with recent successes, which shows that an API becomes slow.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../system/clock.ts';
 import { judgeTiming, type Successes, withSuccess } from '../decisions/outcome/outages/call-timing.ts';
 import { namesLogin } from '../decisions/outcome/redirect.ts';
 import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
+
+type Request = Pick<ClaimedJob, 'method' | 'path'>;
 
 /** A map is cleared at this size. That loses little, because a success matters only for some seconds. */
 const maxTargets = 10_000;
@@ -25,7 +28,7 @@ export function targetOf(job: ClaimedJob, partitioned: readonly number[]): strin
 
 export class SeenResponses {
   readonly #clock: Clock;
-  readonly #acceptedAtMs = new Map<string, number>();
+  readonly #accepted = new Map<string, { readonly atMs: number; readonly request: Request }>();
   readonly #successes = new Map<string, Successes>();
   readonly #redirectPaths = new Map<string, string>();
 
@@ -34,29 +37,29 @@ export class SeenResponses {
   }
 
   /** Remembers the time of a success, or adds the age of the last success to a failure. Returns the row to write. */
-  note(target: string, ended: SettleRow): SettleRow {
-    const row = this.#withJudgedRedirect(target, this.#withJudgedTiming(target, ended));
+  note(target: string, { method, path }: Request, ended: SettleRow): SettleRow {
+    const row = this.#withJudgedRedirect(target, { method, path }, this.#withJudgedTiming(target, ended));
     if (row.outcome === 'success') {
-      if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
-      this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
+      if (this.#accepted.size >= maxTargets) this.#accepted.clear();
+      this.#accepted.set(target, { atMs: this.#clock.monotonicMs(), request: { method, path } });
     }
     // The failures that need it: a stop as after a 401, a rejected gateway request, a 503 that may be a throttle
     // (`ifRefused`), and a possible outage.
     const isRefused = row.next.kind === 'stopped' || (row.step === 'live' && row.outcome === 'rejected');
     const hasFailed = row.ifRefused !== null || row.outage !== null || isRefused;
-    const acceptedAtMs = hasFailed ? this.#acceptedAtMs.get(target) : undefined;
+    const acceptedAtMs = hasFailed ? this.#accepted.get(target)?.atMs : undefined;
     return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };
   }
 
   /**
    * An expired login redirects each POST to `/login`, and each job is held. So a path that repeats counts towards an
-   * outage. But an API can also redirect each good call to `/thanks`. Without a rule, none of its calls succeeds, so
-   * the path counts only after a success, or if it names a login.
+   * outage. But an API can also redirect each good call to `/thanks`. Without a rule, none of those calls succeeds, so
+   * the path counts only if the last success had the same method and path, or if it names a login.
    */
-  #withJudgedRedirect(target: string, row: SettleRow): SettleRow {
+  #withJudgedRedirect(target: string, request: Request, row: SettleRow): SettleRow {
     if (row.heldRedirect === undefined) return row;
     const { path, outage } = row.heldRedirect;
-    const mayBeLogin = this.#acceptedAtMs.has(target) || namesLogin(path);
+    const mayBeLogin = isDeepStrictEqual(this.#accepted.get(target)?.request, request) || namesLogin(path);
     if (mayBeLogin && this.#redirectPaths.get(target) === path) return { ...row, outage };
     if (this.#redirectPaths.size >= maxTargets) this.#redirectPaths.clear();
     this.#redirectPaths.set(target, path);

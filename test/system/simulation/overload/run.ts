@@ -103,7 +103,7 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
       const result = resultOf(status, sentAfterMs, tookMs);
       const settlement = decideSettlement(job, upstream, result, { random01: dice.next(), nowWallMs: 0, tookMs });
       const call = { result, response: null, endedAfterMs: sentAfterMs + tookMs, callMs: tookMs };
-      const row = seen[replica]!.note('api', toRow(job, upstream, settlement, call));
+      const row = seen[replica]!.note('api', job, toRow(job, upstream, settlement, call));
       await scheduler.settle(nowMs, replica, job, run.withoutRule ? { ...row, timing: undefined } : row);
       const limit = await scheduler.limit();
       ended.push({

@@ -199,7 +199,7 @@ export class ServiceWorld {
       if (worker !== this.#worker) return this.#writeLate(worker, row);
       if (this.#unwritten.size === 0) this.#at(this.#nowMs + writeMs, () => this.#write());
       if (this.freesSlotsEarly) worker.release(job);
-      const noted = this.#responses.note(target, row);
+      const noted = this.#responses.note(target, job, row);
       this.#unwritten.set(job, job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version });
     });
   }

@@ -62,7 +62,7 @@ export async function runLogged(
       if (endsUs > nowUs) continue;
       const times = { sentAfterMs, endedAfterMs: sentAfterMs + call.takesS * 1000, random01: dice.next() };
       const worker = workerOf(job);
-      await store.settle([job], responses.get(worker)!.note('api', rowOf(job, parsed, call, times)), worker.id);
+      await store.settle([job], responses.get(worker)!.note('api', job, rowOf(job, parsed, call, times)), worker.id);
       running.delete(job);
       worker.release(job);
       worker.wake();

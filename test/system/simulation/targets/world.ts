@@ -204,7 +204,7 @@ export class TargetWorld {
     const times = { sentAfterMs, endedAfterMs: endedMs - call.admittedMs, random01: this.#dice.next() };
     const { target, of } = call.job;
     const read = rowOf(claimed, this.#upstream, answer, times);
-    const row = this.#responses.get(worker)!.note(target, of.live ? rowOfTicket(read) : read);
+    const row = this.#responses.get(worker)!.note(target, claimed, of.live ? rowOfTicket(read) : read);
     if (!this.#unwritten.has(worker)) {
       this.#unwritten.set(worker, []);
       this.fleet.after(writeMs, () => this.#write(worker));

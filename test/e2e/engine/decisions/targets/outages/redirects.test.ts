@@ -12,7 +12,7 @@ const manual = readFileSync(new URL('../../../../../../docs/reference/responses.
 const manualRules: object[] = JSON.parse(/### Redirects.*?```json(.*?)```/s.exec(manual)![1]!).rules;
 
 /** Sends 40 POSTs without keys, one at a time. @param locationOf null: the call gets a 200 */
-async function setup(t: Test, locationOf: (nth: number) => string | null, fields: object = {}) {
+async function setup(t: Test, locationOf: (nth: number) => string | null, fields: object = {}, first?: object) {
   let posts = 0;
   const api = await recordingServer(t, ({ method }) => {
     const location = method === 'GET' ? '/login' : locationOf(posts++);
@@ -20,6 +20,7 @@ async function setup(t: Test, locationOf: (nth: number) => string | null, fields
   });
   const definition = { idempotency_header: null, ...fields };
   const stage = await useStage(t, api.url, definition);
+  if (first) await stage.addJobs('first', 1, first);
   const id = await stage.addJobs('order', 40, { path: '/orders', body: { ref: 'a' } });
   await stage.work({ concurrency: 1 });
   const isPaused = async () => (await stage.upstream()).cooldowns.length > 0;
@@ -85,6 +86,17 @@ t.test('good redirects that look like an expired login succeed as the manual say
   t.ok(posts() < 20, `${posts()} calls before the pause`);
   t.has(await followManual(), { conclusion: 'success' });
   t.equal(posts(), 40);
+});
+
+t.test('a success at another path makes no outage of good redirects', async (t) => {
+  const { pausedOrAllSent, isPaused } = await setup(
+    t,
+    (nth) => (nth === 0 ? null : '/thanks'),
+    {},
+    { path: '/search' },
+  );
+  await pausedOrAllSent();
+  t.notOk(await isPaused());
 });
 
 t.test('redirects that a lookup will check pause nothing', async (t) => {

@@ -104,10 +104,10 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   if (!refusals.has(code) || status >= 500 || [408, 425, 429].includes(status)) {
     const isNoEndpoint = code === '' && (isRedirect(status) || status === 404 || status === 405);
     const advice = isNoEndpoint ? '. Correct token_url' : '';
-    // Gateways repeat the status as `"error": "Forbidden"`, which says nothing about the account.
+    // Gateways repeat the status as `"error": "Forbidden"`, which says nothing about the account. Nor does a wait.
     const isDenied = status === 403 && !/^(?:forbidden)?$/i.test(code) && !rateWords.test(words);
     const failure = { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
-    return isDenied ? { ...failure, code: 'denied' } : failure;
+    return isDenied && wait.kind !== 'delay' ? { ...failure, code: 'denied' } : failure;
   }
   if (!context.mayRefuse) {
     const error = `Sluice will ask again, because the token endpoint refused the request with ${said}`;

@@ -254,10 +254,11 @@ t.test('a 403 with an OAuth error delays only its own account', async (t) => {
   }
 });
 
-t.test('a 403 whose error names a rate or only the status pauses the accounts, as any 429 does', async (t) => {
+t.test('a 403 whose error names a rate, a wait or only the status pauses the accounts, as any 429 does', async (t) => {
   const replies = [
     ...['rate_limit_exceeded', 'slow_down', 'Forbidden'].map((error) => ({ status: 403, error })),
     { status: 429, error: 'access_denied' },
+    { status: 403, error: 'access_denied', headers: { 'retry-after': '120' } },
   ];
   for (const reply of replies) {
     const s = await setup(t, () => reply);

@@ -31,11 +31,15 @@ function isPlaceholder(password: string): boolean {
   return password.length < shortestSecret || password === 'api_token' || password === 'x-oauth-basic';
 }
 
+/** Some APIs take their key as the user name, beside any password, such as `not-used`. */
+const shortestApiKey = 16;
+
 /** The texts for the fields of a JSON object or a form. A user name beside a password stays, as in `basicForms`. */
 export function fieldForms(fields: readonly [name: string, value: string][]): string[] {
   const hasPassword = fields.some(([name, value]) => /^password$/i.test(name) && !isPlaceholder(value));
   return fields.flatMap(([name, value]) => {
-    if (hasPassword && /^(?:username|email)$/i.test(name)) return [];
+    const mayBeKey = value.length >= shortestApiKey && !value.includes('@');
+    if (hasPassword && !mayBeKey && /^(?:username|email)$/i.test(name)) return [];
     // An API may repeat the whole body as a string, and so escape the JSON spelling a second time.
     const inJson = JSON.stringify(value).slice(1, -1);
     const named = value.length < shortestSecret ? [value, inJson].flatMap((text) => memberForms(name, text)) : [];

@@ -71,6 +71,13 @@ t.test('a user name stays only beside a password that is no placeholder', async 
   }
 });
 
+t.test('a user name as long as an API key is hidden beside any password, unless it is an email address', async (t) => {
+  const redacted = (username: string) => redactText(username, secretsOf({ username, password: 'not-used' }));
+  t.equal(redacted('0123456789abcdef'), '********');
+  t.equal(redacted('0123456789abcde'), '0123456789abcde');
+  t.equal(redacted('ada.lovelace@example.com'), 'ada.lovelace@example.com');
+});
+
 t.test('a short password is hidden after its name, and all other text stays', async (t) => {
   const secrets = secretsOf({ password: 'ab+/"12', key: '7', lang: 'en' });
   const others = '"lang":"en","key":"77","id":"7"';

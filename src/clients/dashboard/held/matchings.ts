@@ -18,7 +18,8 @@ export interface Matching extends Comparison {
 }
 
 /** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */
-const verbOfChange = /update|upsert|(?<!cr)edit|modify|patch|save|merge|cancel|close|delete|remove/i;
+const verbOfChange =
+  /update|upsert|(?<!cr)edit|modify|patch|\bset\b|save|merge|cancel|close|void|archive|delete|remove/i;
 /** An export may give a date without its time or its time zone. */
 const dateSlackMs = 2 * 86_400_000;
 

@@ -119,6 +119,7 @@ function decider(
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
         sharesRecord: !known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1,
+        hasOrderingKey: known.rows.orders[index] !== 0,
         isUndone: undone.has(index),
         ...known.overwrites.openCallsOf(index, call),
         isRespelled: known.respelled.has(index),

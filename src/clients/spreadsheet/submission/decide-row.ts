@@ -92,18 +92,18 @@ export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && options.columns === 'new' && !call.hasKeyCell;
   if (call === undefined || isDeclaredNew) return { kind: 'new', action: 'send' };
-  const kind =
-    !row.hasNewerCall && !isStranded(row, call, options) && isUnchanged(call, options) ? 'unchanged' : 'changed';
+  const kind = !row.hasNewerCall && !isStranded(row, call) && isUnchanged(call, options) ? 'unchanged' : 'changed';
   if (options.again) return { kind, ...decideAgain(call, kind) };
   return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
 }
 
-/** No retry can send a failed row that another file has overtaken, so it needs a new call. */
-function isStranded({ sharesRecord }: RowFacts, call: KnownCall, { isSubmit }: RowOptions): boolean {
+/**
+ * No retry can send a failed row that another file has overtaken, so it needs a new call. A call that may have taken
+ * effect first needs a verdict.
+ */
+function isStranded({ sharesRecord }: RowFacts, call: KnownCall): boolean {
   const isGivenUp = call.isDismissed || call.isCancelled;
-  // `run` first asks for a verdict on a call that may have taken effect.
-  const needsVerdict = call.isOutcomeUnknown && !isSubmit;
-  return call.isOvertaken === true && !sharesRecord && !isGivenUp && !needsVerdict && !call.retryPolls;
+  return call.isOvertaken === true && !sharesRecord && !isGivenUp && !call.isOutcomeUnknown && !call.retryPolls;
 }
 
 function isUnchanged(call: KnownCall, { columns, isSubmit }: RowOptions): boolean {

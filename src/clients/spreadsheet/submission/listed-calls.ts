@@ -28,7 +28,7 @@ export interface ListOptions {
   readonly isSubmit?: boolean | undefined;
   /** The run has no service, so the waiting call of another file leaves only if that file runs again. */
   readonly isLocal?: boolean | undefined;
-  /** `--same-url send`: the calls add values, so another table overwrites no row. */
+  /** `--same-url send`: the calls add values, so another table overwrites no call of this one. */
   readonly sameUrl?: 'send' | undefined;
   /** The idempotency key of the whole submission. */
   readonly key?: string | undefined;
@@ -117,7 +117,7 @@ function noteWrite(
 ): void {
   const { listed, call, order } = write;
   const onlyAdds = sameUrl && found.is === 'edited' && !listed.in_named_batch;
-  const urlRow = onlyAdds ? undefined : found.urlRow;
+  const { urlRow } = found;
   const { path, called_at, job_id, idempotency_key } = listed;
   if (path !== null && called_at !== null && mayHaveActed(call)) {
     // The calls of one ordering key land in the order of their submission, however late they are made.
@@ -125,7 +125,7 @@ function noteWrite(
     clues.writes?.addWrite(path, writtenMs, call.batch, (row) => rows.isAffectedBy(row, write.members()));
     if (urlRow !== undefined) overwrites.addWrite(write, writtenMs, urlRow);
   }
-  if (urlRow !== undefined) overwrites.addCall(write, urlRow);
+  if (urlRow !== undefined && !onlyAdds) overwrites.addCall(write, urlRow);
   const isHeld = call.state === 'held' && !call.isDismissed;
   const isFailing = call.state === 'waiting' ? call.attempts > 0 : listed.state === 'running' && call.attempts > 1;
   if (order !== 0 && write.key && (isHeld || isFailing))

@@ -90,7 +90,7 @@ function otherTablesCalls({ submission: { calls }, known, options, rowAt }: Comp
   }
   return rows.objections({
     cause: 'this would cancel an unfinished call that a table with another name has made to the same record',
-    remedy: sentence`To send both calls, say so with ${option('--same-url')} send${options.isLocal ? ', and then run that table again' : ''}. To replace the earlier call, ${wording('add --yes', 'send these rows as they are')}`,
+    remedy: sentence`If both calls add values, such as notes, say so with ${option('--same-url')} send${options.isLocal ? ', and then run that table again' : ''}. If this table has the newer values, ${wording('add --yes', 'send these rows as they are')}`,
     option: { name: 'sameUrl', values: ['send'] },
   });
 }

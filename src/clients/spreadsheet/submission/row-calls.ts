@@ -45,7 +45,9 @@ export class RowCalls extends CallList {
     const call = this.get(index) ?? (wasTableSent ? this.deletedPosts.get(index) : undefined);
     if (call === undefined) return undefined;
     const isOutdated = !call.hasOwnKey || Boolean(call.isKeyForgotten || call.hasOtherHeaders || call.isDeleted);
-    return Object.assign(call, { isOutdated, isOverwritten: this.overwrites.isOverwritten(index, call) });
+    // A table of notes that comes again has lost none of them. An equal call of another table proves less.
+    const isOwnNote = this.#addsValues && !call.isOfOtherTable;
+    return Object.assign(call, { isOutdated, isOverwritten: !isOwnNote && this.overwrites.isOverwritten(index, call) });
   };
 
   addReceipt(index: number, call: StoredCall): void {

@@ -14,6 +14,7 @@ export interface GuardedRow extends RowFacts {
   readonly isRespelled?: boolean;
   /** It is a DELETE whose query has only empty cells, as in `/members?email=`, so it could delete every record. */
   readonly isUnfiltered?: boolean;
+  readonly hasOrderingKey?: boolean;
 }
 
 export interface GuardOptions extends RowOptions {
@@ -67,9 +68,11 @@ function guardEarlierWrite(decision: Decision, row: GuardedRow, { again, sameUrl
 }
 
 /** An open call without the row's ordering key could land after the row, and bring an older value back. */
-function guardOrder(decision: Decision, { call, unorderedCall }: GuardedRow, options: GuardOptions): Decision {
-  // Without a service, no later run would send the waiting call of a row that has been edited.
-  const adds = options.sameUrl && !(options.isLocal && unorderedCall === 'own' && !call!.isOfOtherTable);
+function guardOrder(decision: Decision, row: GuardedRow, options: GuardOptions): Decision {
+  const { call, unorderedCall } = row;
+  // `run` cannot let an edited row follow its own waiting call. Without a service, no later run would send that call.
+  const cannotFollow = options.isLocal ? !call?.isOfOtherTable : row.hasOrderingKey && !options.isSubmit;
+  const adds = options.sameUrl && !(unorderedCall === 'own' && cannotFollow);
   if (!unorderedCall || options.again || adds || options.isFifo || !startsCall(decision)) return decision;
   const endsOwnCall = decision.action !== 'send' || decision.recordsDone;
   return unorderedCall === 'own' && endsOwnCall ? decision : { ...decision, action: 'report', why: 'behind' };

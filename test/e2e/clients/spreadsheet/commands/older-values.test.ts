@@ -82,10 +82,14 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     return runHere([file, ...args, '--out', join(folder, 'out.csv'), ...more], stop.signal, () => stop.abort());
   }
   /** Submits the rows as a version without ordering keys does. */
-  async function submitUnordered(table: string, idempotencyKey?: string) {
+  async function submitUnordered(table: string, idempotencyKey?: string, queue?: string) {
     const { calls } = await plan(table, { scope: upstream, method, path: '/{id}' });
-    const defaults = { upstream };
-    const options = { defaults, idempotencyKey: idempotencyKey ?? submissionKey(calls, defaults) };
+    const defaults = { upstream, ...(queue && { queue }) };
+    const options = {
+      defaults,
+      ...(queue && { name: 'monday.csv' }),
+      idempotencyKey: idempotencyKey ?? submissionKey(calls, defaults),
+    };
     await Array.fromAsync(client.submitLines(calls.lines, options));
   }
   const sent = () => api.seen.map(({ body }) => Object.values(JSON.parse(body || '{}')).join());
@@ -95,6 +99,16 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     worker.wake();
     await eventually('the call was made', async () => !nextFault && (await has('running')) === (fault === 'slow'));
     return ended;
+  }
+  /** The call of `submitUnordered` gets a 500, and its retry waits in a paused queue. */
+  async function failUnordered(table: string, queue: string) {
+    await intake.putQueue(queue, {});
+    nextFault = 'error';
+    await submitUnordered(table, undefined, queue);
+    worker.wake();
+    await eventually('the call was made', async () => !nextFault && !(await has('running')));
+    await intake.putQueue(queue, { paused: true });
+    await control('resume');
   }
   /** Lets all calls end, and returns what the API has then. */
   async function finish() {
@@ -106,7 +120,20 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     });
     return records;
   }
-  return { api, control, jobs, nameFile, submit, submitUnordered, run, beginRun, submitWith, finish, sent };
+  return {
+    api,
+    control,
+    jobs,
+    nameFile,
+    submit,
+    submitUnordered,
+    failUnordered,
+    run,
+    beginRun,
+    submitWith,
+    finish,
+    sent,
+  };
 }
 
 const price = (value: number) => `id,price\n1,${value}\n`;
@@ -324,6 +351,45 @@ for (const command of ['submit', 'beginRun'] as const) {
   );
 }
 
+t.test(
+  'with --same-url send, run keeps a row back that its waiting call without the ordering key could overwrite',
+  async (t) => {
+    const { control, submitUnordered, beginRun, finish, sent } = await setup(t);
+    await control('pause');
+    await submitUnordered(price(10));
+    t.match((await beginRun(price(8), '--same-url', 'send')).stderr, /row 2 is not sent/);
+    await finish();
+    t.same(sent(), ['10']);
+  },
+);
+
+t.test('with --same-url send, a file with a new name restores a value that a late call has overwritten', async (t) => {
+  const { nameFile, run, submit, failUnordered, finish } = await setup(t);
+  await failUnordered(price(10), 'late');
+  nameFile('tuesday.csv');
+  await submit(price(8), '--same-url', 'send');
+  await run(price(8), '--same-url', 'send');
+  await intake.putQueue('late', { paused: false });
+  t.same(await finish(), { '/1': { price: '10' } });
+  nameFile('wednesday.csv');
+  await submit(price(8), '--same-url', 'send');
+  t.same(await finish(), { '/1': { price: '8' } });
+});
+
+t.test('submit does not repeat an overtaken call that may have taken effect', async (t) => {
+  const definition = { idempotency_header: 'Idempotency-Key', retry: { max_attempts: 1 } };
+  const { nameFile, submit, submitWith, finish, sent } = await setup(t, 'PATCH', definition);
+  await submitWith('lost', price(10));
+  await finish();
+  nameFile('stock.csv');
+  await submit(stock);
+  await finish();
+  nameFile('in.csv');
+  await submit(price(10));
+  await finish();
+  t.same(sent(), ['10', '3']);
+});
+
 t.test('a row that a later row of its own file has overtaken is not sent anew', async (t) => {
   const { submit, submitWith, finish } = await setup(t);
   await submitWith('refused', `${price(10)}1,8\n`, '--yes');
@@ -332,14 +398,14 @@ t.test('a row that a later row of its own file has overtaken is not sent anew', 
   t.same(await finish(), { '/1': { price: '8' } });
 });
 
-t.test('submit repeats an overtaken row that has given up after a 500', async (t) => {
+t.test('after a verdict, run repeats an overtaken row that has given up after a 500', async (t) => {
   const definition = { idempotency_header: 'Idempotency-Key', retry: { max_attempts: 1 } };
-  const { submit, submitWith, finish } = await setup(t, 'PATCH', definition);
+  const { run, submit, submitWith, finish } = await setup(t, 'PATCH', definition);
   await submitWith('error', price(10));
-  for (const table of [stock, price(10)]) {
-    await finish();
-    await submit(table);
-  }
+  await finish();
+  await submit(stock);
+  await finish();
+  await run(price(10), '--retry', '--retry-held');
   t.same(await finish(), { '/1': { price: '10', stock: '3' } });
 });
 

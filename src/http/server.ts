@@ -1,6 +1,7 @@
 /** The Fastify instance, without a route: its limits, how it parses and validates, and how it reports errors. */
 import { randomUUID } from 'node:crypto';
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, type FastifyRequest, LogController } from 'fastify';
+import type { z } from 'zod';
 import type { Clock } from '../system/clock.ts';
 import { type Issue, ProblemError } from '../system/errors.ts';
 import type { Logger } from '../system/logger.ts';
@@ -10,6 +11,14 @@ import { addJsonParser } from './json-parser.ts';
 import { requestValidator } from './request-validation.ts';
 import { answerSerializer } from './response-serializer.ts';
 import { answerClientError, timeLimits } from './slow-clients.ts';
+
+// Zod validates every route, so each handler gets its types from the route's schemas.
+declare module 'fastify/types/type-provider.js' {
+  interface FastifyTypeProviderDefault {
+    readonly validator: this['schema'] extends z.core.$ZodType ? z.output<this['schema']> : unknown;
+    readonly serializer: this['validator'];
+  }
+}
 
 /** The largest body of a request, in bytes, unless its route says otherwise: 1 MiB. */
 const bodyLimitBytes = 1_048_576;

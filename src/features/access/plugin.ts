@@ -1,6 +1,5 @@
 /** Who may call: API keys, their tenants, and what a key allows. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { tenantParameter } from '../../http/tenant-header.ts';
@@ -38,9 +37,7 @@ const meSchema = z
   });
 
 export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): Promise<void> {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.post(
+  app.post(
     path,
     {
       config: access,
@@ -63,7 +60,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
     },
   );
 
-  typed.get(
+  app.get(
     path,
     {
       config: access,
@@ -83,7 +80,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
     },
   );
 
-  typed.get(
+  app.get(
     `${path}/:id`,
     {
       config: access,
@@ -99,7 +96,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
     async (request) => getApiKey(deps, request.params.id),
   );
 
-  typed.delete(
+  app.delete(
     `${path}/:id`,
     {
       config: access,
@@ -119,7 +116,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
     },
   );
 
-  typed.get(
+  app.get(
     '/admin/tenants',
     {
       config: { scope: 'admin' },
@@ -139,7 +136,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
     },
   );
 
-  typed.get(
+  app.get(
     '/v1/me',
     {
       config: { scope: 'any' },

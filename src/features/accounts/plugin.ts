@@ -4,7 +4,6 @@
  */
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
 import type { StoredAccount } from '../../engine/io/accounts/stored-accounts.ts';
@@ -91,9 +90,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
     const warnings = warnOfRisks(deps, 'accounts', stored.definition, { upstream: stored.upstream });
     return withWarnings((await show([stored]))[0]!, warnings);
   };
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.get(
+  app.get(
     path,
     {
       config,
@@ -129,7 +126,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
     },
   );
 
-  typed.get(
+  app.get(
     `${path}/:partition_key`,
     {
       config,
@@ -145,7 +142,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
     async (request) => (await show([await getAccount(deps, accountRefOf(request.params), ownerOf(request))]))[0]!,
   );
 
-  typed.put(
+  app.put(
     `${path}/:partition_key`,
     {
       config,
@@ -175,10 +172,10 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
   );
 
   // A scope of its own, so that no other route takes a merge patch for a whole body.
-  app.register(async (scope) => {
+  app.register(async (scope: FastifyInstance) => {
     addJsonParser(scope, mergePatchType);
     const media = { schema: patchAccountSchema };
-    scope.withTypeProvider<ZodTypeProvider>().patch(
+    scope.patch(
       `${path}/:partition_key`,
       {
         config,
@@ -203,7 +200,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
     );
   });
 
-  typed.delete(
+  app.delete(
     `${path}/:partition_key`,
     {
       config,

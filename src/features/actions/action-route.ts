@@ -4,7 +4,6 @@
  * repeats its request with that cursor until the cursor is null.
  */
 import type { FastifyContextConfig, FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { ProblemError } from '../../system/errors.ts';
@@ -44,7 +43,7 @@ export function actionRoute(
   action: JobAction | ((options: { readonly lookOnly: boolean }) => JobAction),
   { name, scope, summary, description, body = actionRequestSchema }: ActionRoute,
 ): void {
-  app.withTypeProvider<ZodTypeProvider>().post(
+  app.post(
     `/v1/jobs/${name}`,
     {
       config: { scope },

@@ -1,7 +1,6 @@
 /** The answer of one job as bytes, and the answers of a batch as lines or as a table. */
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { ndjson, prefersCsv } from '../../http/accept.ts';
 import { closingSignal } from '../../http/closing-signal.ts';
@@ -37,7 +36,7 @@ export async function answersPlugin(app: FastifyInstance, deps: AnswerDependenci
 }
 
 function jobAnswerRoute(app: FastifyInstance, deps: AnswerDependencies): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/jobs/:job_id/answer',
     {
       config: { scope: 'read' },
@@ -66,7 +65,7 @@ function jobAnswerRoute(app: FastifyInstance, deps: AnswerDependencies): void {
 
 function batchAnswersRoute(app: FastifyInstance, deps: AnswerDependencies): void {
   const closing = closingSignal(app);
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/batches/:batch_id/answers',
     {
       config: { scope: 'read' },

@@ -1,6 +1,5 @@
 /** The file of a batch: store it, ask whether there is one, and download it. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { type Database, forTenant } from '../../db/database.ts';
 import { harmlessDownload } from '../../http/harmless-download.ts';
@@ -26,8 +25,7 @@ interface FileDependencies {
 export async function batchFilesPlugin(app: FastifyInstance, deps: FileDependencies): Promise<void> {
   // A scope of its own, for the parser of its body.
   app.register(async (scope) => addUpload(scope, deps));
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-  typed.get(
+  app.get(
     `${path}/info`,
     {
       config: { scope: 'read' },
@@ -42,7 +40,7 @@ export async function batchFilesPlugin(app: FastifyInstance, deps: FileDependenc
     },
     async ({ principal, params }) => ({ file: await findFile(deps.database, principal.tenant, params.batch_id) }),
   );
-  typed.get(
+  app.get(
     path,
     {
       config: { scope: 'read' },
@@ -71,7 +69,7 @@ function addUpload(app: FastifyInstance, deps: FileDependencies): void {
   app.addContentTypeParser('*', async () => {
     throw new ProblemError('unsupported_media_type', `send the file as ${octets}`);
   });
-  app.withTypeProvider<ZodTypeProvider>().put(
+  app.put(
     path,
     {
       config: { scope: 'submit' },

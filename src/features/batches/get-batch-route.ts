@@ -3,7 +3,6 @@
  * `pollBatch` (batch-counts.ts), and clients that wait share one watch (batch-watches.ts).
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { preferredWait } from '../../http/prefer.ts';
@@ -54,7 +53,7 @@ const description = [
 ].join('\n');
 
 export function getBatchRoute(app: FastifyInstance, { counts, watches, closing }: ProgressReaders): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/batches/:batch_id',
     {
       config: { scope: 'read', sharesReads: true },

@@ -1,12 +1,11 @@
 /** The route with which a client finds the earlier calls of a table. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { listOf, shortPages } from '../../http/list-schemas.ts';
 import { type CallDependencies, listCalls } from './list-calls.ts';
 import { callFilterSchema, listedCallSchema, positionSchema } from './schemas.ts';
 
 export async function callsPlugin(app: FastifyInstance, deps: CallDependencies): Promise<void> {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/calls',
     {
       config: { scope: 'read' },

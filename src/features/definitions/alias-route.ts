@@ -5,7 +5,6 @@
 
 import { createHash } from 'node:crypto';
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
@@ -24,7 +23,7 @@ const aliasesSchema = z
 const pageSize = 1_000;
 
 export function aliasRoute(app: FastifyInstance, deps: DefinitionDependencies): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/upstreams/:name/aliases',
     {
       config: { scope: 'read' },

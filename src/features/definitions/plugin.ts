@@ -4,7 +4,6 @@
  */
 
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { unusedDefaults } from '../../engine/decisions/definitions/introduced-issues.ts';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
@@ -102,12 +101,11 @@ export async function definitionsPlugin(app: FastifyInstance, deps: DefinitionDe
 }
 
 function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: DefinitionKind): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
   const { path, one, many, id } = kinds[kind];
   const answer: z.ZodType = storedSchemas[kind];
   const tags = ['definitions'];
 
-  typed.get(
+  app.get(
     path,
     {
       config: access,
@@ -129,7 +127,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
     },
   );
 
-  typed.get(
+  app.get(
     `${path}/:name`,
     {
       config: access,
@@ -145,7 +143,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
       showOne(deps, kind, request.principal.tenant, await getDefinition(deps, kind, request.params.name)),
   );
 
-  typed.put(
+  app.put(
     `${path}/:name`,
     {
       config: access,
@@ -169,7 +167,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
     },
   );
 
-  typed.delete(
+  app.delete(
     `${path}/:name`,
     {
       config: access,
@@ -198,7 +196,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
 function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: DefinitionKind): void {
   const { path, one, id } = kinds[kind];
   const media = { schema: patchSchemas[kind] };
-  app.withTypeProvider<ZodTypeProvider>().patch(
+  app.patch(
     `${path}/:name`,
     {
       config: access,
@@ -224,13 +222,12 @@ function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: Defi
 }
 
 function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
   const showControlled = async (kind: DefinitionKind, tenant: string, stored: Stored<DefinitionKind>) =>
     withWarnings(await showOne(deps, kind, tenant, stored), pauseWarnings(tenant));
   for (const kind of ['upstreams', 'queues'] as const) {
     const { path, one, id } = kinds[kind];
     const answer: z.ZodType = storedSchemas[kind];
-    typed.post(
+    app.post(
       `${path}/:name/pause`,
       {
         config: access,
@@ -252,7 +249,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
     );
   }
 
-  typed.post(
+  app.post(
     '/admin/resume',
     {
       config: access,
@@ -277,7 +274,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
     },
   );
 
-  typed.post(
+  app.post(
     `${kinds.queues.path}/:name/resume`,
     {
       config: access,
@@ -294,7 +291,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
       showControlled('queues', request.principal.tenant, await setPaused(deps, 'queues', request.params.name, false)),
   );
 
-  typed.post(
+  app.post(
     `${kinds.upstreams.path}/:name/resume`,
     {
       config: access,

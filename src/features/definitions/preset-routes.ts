@@ -1,6 +1,5 @@
 /** The presets of the package, for the dashboard's first run. Reading them stores nothing. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forPacks, listPresets } from './presets.ts';
 
@@ -31,7 +30,7 @@ const querySchema = z.strictObject({
 });
 
 export function adminPresetRoutes(app: FastifyInstance): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/presets',
     {
       config: { scope: 'admin' },

@@ -1,7 +1,6 @@
 /** Dead letters: failed and held jobs, listed or grouped by cause, and retried or dismissed in bulk. */
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { ProblemError } from '../../system/errors.ts';
@@ -32,9 +31,7 @@ const tags = ['dead letters'];
 const access = { scope: 'admin' } as const;
 
 export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencies & LogDependencies): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.get(
+  app.get(
     path,
     {
       config: access,
@@ -68,7 +65,7 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
     },
   );
 
-  typed.get(
+  app.get(
     `${path}/groups`,
     {
       config: access,
@@ -84,7 +81,7 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
     async (request) => showGroups(await groupFailures(deps, request.principal.tenant, null)),
   );
 
-  typed.post(
+  app.post(
     `${path}/redrive`,
     {
       config: access,
@@ -110,7 +107,7 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
     },
   );
 
-  typed.post(
+  app.post(
     `${path}/dismiss`,
     {
       config: access,

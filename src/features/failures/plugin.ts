@@ -1,6 +1,5 @@
 /** Failed and held jobs: for operators as dead letters, and for applications batch by batch. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
@@ -47,9 +46,7 @@ const judgedSchema = z
 export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies & LogDependencies): Promise<void> {
   adminDeadLetterRoutes(app, deps);
 
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.get(
+  app.get(
     `${path}/failures`,
     {
       config: { scope: 'read' },
@@ -66,7 +63,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
     async (request) => showGroups(await groupFailures(deps, request.principal.tenant, request.params.batch_id)),
   );
 
-  typed.post(
+  app.post(
     `${path}/retry`,
     {
       config: { scope: 'submit' },
@@ -88,7 +85,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
     },
   );
 
-  typed.post(
+  app.post(
     `${path}/dismiss`,
     {
       config: { scope: 'submit' },
@@ -109,7 +106,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
     },
   );
 
-  typed.post(
+  app.post(
     `${path}/judge`,
     {
       config: { scope: 'submit' },

@@ -1,6 +1,5 @@
 /** For load balancers and supervisors: is the process alive, should it get traffic, and what are its metrics. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { checkWritable } from '../../db/check-writable.ts';
 import { commitsHangSince, type Database } from '../../db/database.ts';
@@ -32,9 +31,7 @@ interface ReadinessOptions {
 
 export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions & MetricsDependencies): Promise<void> {
   const readiness = createReadinessCheck(deps);
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.get(
+  app.get(
     '/livez',
     {
       config: { scope: 'open' },
@@ -49,7 +46,7 @@ export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions 
     async () => ({ status: 'alive' as const }),
   );
 
-  typed.get(
+  app.get(
     '/readyz',
     {
       config: { scope: 'open' },
@@ -75,7 +72,7 @@ export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions 
     },
   );
 
-  typed.get(
+  app.get(
     '/metrics',
     {
       config: { scope: 'read' },

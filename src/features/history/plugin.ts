@@ -1,6 +1,5 @@
 /** The route that gives the last hour or day, for charts. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { Database } from '../../db/database.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { readHistory } from './read-history.ts';
@@ -10,7 +9,7 @@ export async function historyPlugin(
   app: FastifyInstance,
   { database }: { readonly database: Database },
 ): Promise<void> {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/history',
     {
       config: { scope: 'admin' },

@@ -1,6 +1,5 @@
 /** What a person does to batches and jobs: cancel, retry, dismiss, resume and close them. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { forTenant } from '../../db/database.ts';
 import { resumeLanesOfBatch } from '../../engine/io/jobs/stopped-lanes.ts';
 import { batchParameter, jobParameter } from '../../http/schemas.ts';
@@ -25,9 +24,7 @@ const access = { scope: 'submit' } as const;
 
 /** Routes that cancel, resume and close batches. */
 export async function batchInterventionsPlugin(app: FastifyInstance, deps: BatchDependencies): Promise<void> {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.post(
+  app.post(
     '/v1/batches/:batch_id/cancel',
     {
       config: access,
@@ -46,7 +43,7 @@ export async function batchInterventionsPlugin(app: FastifyInstance, deps: Batch
       showProgress(await cancelBatch(forTenant(deps, tenant), tenant, params.batch_id)),
   );
 
-  typed.post(
+  app.post(
     '/v1/batches/:batch_id/resume',
     {
       config: access,
@@ -65,7 +62,7 @@ export async function batchInterventionsPlugin(app: FastifyInstance, deps: Batch
       showProgress(await resumeBatch(forTenant(deps, tenant), tenant, params.batch_id)),
   );
 
-  typed.post(
+  app.post(
     '/v1/batches/:batch_id/close',
     {
       config: access,
@@ -87,9 +84,7 @@ export async function batchInterventionsPlugin(app: FastifyInstance, deps: Batch
 
 /** Routes that cancel, retry and dismiss one job or many. */
 export async function jobInterventionsPlugin(app: FastifyInstance, deps: ActionDependencies): Promise<void> {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.post(
+  app.post(
     `${jobPath}/cancel`,
     {
       config: access,
@@ -108,7 +103,7 @@ export async function jobInterventionsPlugin(app: FastifyInstance, deps: ActionD
       showJob(await cancelJob(forTenant(deps, tenant), tenant, params.job_id)),
   );
 
-  typed.post(
+  app.post(
     `${jobPath}/retry`,
     {
       config: access,
@@ -133,7 +128,7 @@ export async function jobInterventionsPlugin(app: FastifyInstance, deps: ActionD
       ),
   );
 
-  typed.post(
+  app.post(
     `${jobPath}/dismiss`,
     {
       config: access,

@@ -1,7 +1,6 @@
 /** The route that says why a job has not run. */
 
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { validate as isUuid } from 'uuid';
 import type { z } from 'zod';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
@@ -28,7 +27,7 @@ interface JobExplanation extends Explanation {
 }
 
 export function explainRoute(app: FastifyInstance, deps: JobDependencies): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/jobs/:job_id/explain',
     {
       config: { scope: 'read' },

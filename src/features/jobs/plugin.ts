@@ -1,7 +1,6 @@
 /** Jobs: read, list and explain them. The routes that change a job are in ../interventions. */
 
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { integerParameter, listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { jobParameter } from '../../http/schemas.ts';
@@ -13,7 +12,7 @@ import { jobSchema, jobSummarySchema } from './schemas.ts';
 import { showJob, showSummary } from './show-job.ts';
 
 export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/jobs/:job_id',
     {
       config: { scope: 'read' },
@@ -35,7 +34,7 @@ export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): P
       showJob(await getJob(deps, principal.tenant, params.job_id, { lastAttempts: query.last_attempts })),
   );
 
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/jobs',
     {
       config: { scope: 'read' },

@@ -1,6 +1,5 @@
 /** The fleet: live workers and what they run, and service-wide statistics. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { type LiveWorker, readWorkers } from '../../engine/worker/read-workers.ts';
@@ -19,9 +18,7 @@ export function adminFleetRoutes(
   app: FastifyInstance,
   deps: { readonly database: Database; readonly snapshots: Snapshots },
 ): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-
-  typed.get(
+  app.get(
     '/admin/workers',
     {
       config: access,
@@ -49,7 +46,7 @@ export function adminFleetRoutes(
     },
   );
 
-  typed.get(
+  app.get(
     '/admin/stats',
     {
       config: access,

@@ -4,7 +4,6 @@
  */
 
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { showToOperator } from '../advice/problem.ts';
 import { countJobs, isStale } from '../advice/snapshot.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
@@ -29,7 +28,7 @@ export function watchCures(app: FastifyInstance, deps: Pick<ProblemDependencies,
 export async function overviewPlugin(app: FastifyInstance, deps: ProblemDependencies): Promise<void> {
   adminFleetRoutes(app, deps);
   const nextSteps = new NextSteps(deps);
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/overview',
     {
       config: { scope: 'admin' },

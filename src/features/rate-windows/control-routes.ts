@@ -1,6 +1,5 @@
 /** Routes that pause, resume, reset and cool down a window. Each responds with the new state. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { pauseWarnings } from '../definitions/pause-warnings.ts';
 import { withWarnings } from '../definitions/schemas.ts';
 import {
@@ -20,8 +19,7 @@ import {
 } from './schemas.ts';
 
 export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-  typed.post(
+  app.post(
     '/admin/rate-windows/:limit/pause',
     {
       config: { scope: 'admin' },
@@ -58,7 +56,7 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
     },
   } as const;
   for (const [action, { use, ...words }] of Object.entries(controls)) {
-    typed.post(
+    app.post(
       `/admin/rate-windows/:limit/${action}`,
       {
         config: { scope: 'admin' },
@@ -79,7 +77,7 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
     );
   }
 
-  typed.post(
+  app.post(
     '/admin/rate-windows/:limit/cooldown',
     {
       config: { scope: 'admin' },

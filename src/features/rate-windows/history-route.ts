@@ -1,6 +1,5 @@
 /** The route that gives the starts of a limit period by period, for charts. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
@@ -70,7 +69,7 @@ const historySchema = z
   });
 
 export function historyRoute(app: FastifyInstance, database: Database): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/rate-windows/:limit/periods',
     {
       config: { scope: 'admin' },

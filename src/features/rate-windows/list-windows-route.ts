@@ -1,6 +1,5 @@
 /** GET /admin/rate-windows: list the windows of all limits. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
@@ -10,7 +9,7 @@ import { rateWindowSchema } from './schemas.ts';
 const cursorSchema = z.tuple([z.string(), z.string()]);
 
 export function listWindowsRoute(app: FastifyInstance, database: Database): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/rate-windows',
     {
       config: { scope: 'admin' },

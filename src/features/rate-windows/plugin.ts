@@ -1,6 +1,5 @@
 /** Rate windows: live state, the audit of recorded starts, and manual controls. */
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { readWindowSizes } from '../../engine/io/windows/account-sizes.ts';
@@ -30,7 +29,7 @@ export async function rateWindowsPlugin(app: FastifyInstance, deps: RateWindowDe
 
 /** GET /admin/rate-windows/{limit}: inspect the live state of a window. */
 function getWindowRoute(app: FastifyInstance, database: Database): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/rate-windows/:limit',
     {
       config: { scope: 'admin' },
@@ -61,7 +60,7 @@ function getWindowRoute(app: FastifyInstance, database: Database): void {
  * The audit uses the send times of the attempts and not the counter, so the service checks itself.
  */
 function auditRoute(app: FastifyInstance, database: Database, clock: Clock): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/admin/rate-windows/:limit/audit',
     {
       config: { scope: 'admin' },

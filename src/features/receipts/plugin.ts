@@ -1,6 +1,5 @@
 /** Receipts by key: read one, look up many, and the receiver's own evidence. A key stands in the query or in the path. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { sendStream } from '../../http/send-stream.ts';
 import { getReceipt, lookUpReceipts, putReceipt, type ReceiptDependencies } from './receipts.ts';
@@ -20,7 +19,6 @@ export async function receiptsPlugin(app: FastifyInstance, deps: ReceiptDependen
 }
 
 function addReads(app: FastifyInstance, deps: ReceiptDependencies): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
   const get = {
     summary: 'Read a receipt',
     description:
@@ -31,17 +29,17 @@ function addReads(app: FastifyInstance, deps: ReceiptDependencies): void {
   };
   const access = { scope: 'read' } as const;
 
-  typed.get(
+  app.get(
     path,
     { config: access, schema: { ...get, operationId: 'getReceipt', querystring: inQuery } },
     async (request) => getReceipt(deps, request.principal.tenant, request.query.key),
   );
-  typed.get(
+  app.get(
     `${path}/:key`,
     { config: access, schema: { ...get, operationId: 'getReceiptByPath', params: inPath } },
     async (request) => getReceipt(deps, request.principal.tenant, request.params.key),
   );
-  typed.post(
+  app.post(
     `${path}/lookup`,
     {
       bodyLimit: lookupBytes,
@@ -65,7 +63,6 @@ function addReads(app: FastifyInstance, deps: ReceiptDependencies): void {
 }
 
 function addPuts(app: FastifyInstance, deps: ReceiptDependencies): void {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
   const put = {
     summary: 'Put a receipt',
     description:
@@ -78,12 +75,12 @@ function addPuts(app: FastifyInstance, deps: ReceiptDependencies): void {
   // A key that may retry a job in doubt must be able to give the other answer too.
   const access = { scope: 'receipts', orScope: 'submit' } as const;
 
-  typed.put(
+  app.put(
     path,
     { config: access, schema: { ...put, operationId: 'putReceipt', querystring: inQuery } },
     async (request) => putReceipt(deps, request.principal.tenant, request.query.key, request.body ?? {}),
   );
-  typed.put(
+  app.put(
     `${path}/:key`,
     { config: access, schema: { ...put, operationId: 'putReceiptByPath', params: inPath } },
     async (request) => putReceipt(deps, request.principal.tenant, request.params.key, request.body ?? {}),

@@ -1,6 +1,5 @@
 /** One feed with the results of all batches of a tenant. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { closingSignal } from '../../http/closing-signal.ts';
 import { untilGone } from '../../http/send-stream.ts';
 import { Feed, type FeedDependencies } from './feed.ts';
@@ -9,7 +8,7 @@ import { resultPageSchema, resultParameters } from './schemas.ts';
 export async function resultsPlugin(app: FastifyInstance, deps: FeedDependencies): Promise<void> {
   const feed = new Feed(deps);
   const closing = closingSignal(app);
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/results',
     {
       config: { scope: 'read', sharesReads: true },

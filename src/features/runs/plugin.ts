@@ -1,6 +1,5 @@
 /** The routes with which a client records a result table, and later finds out which calls wrote one. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { Database } from '../../db/database.ts';
 import { sendStream } from '../../http/send-stream.ts';
 import { listRuns, maxRecords, recordRun } from './queries.ts';
@@ -9,8 +8,7 @@ import { runRecordSchema, runRecordsSchema } from './schemas.ts';
 const tags = ['batches'];
 
 export async function runsPlugin(app: FastifyInstance, { database }: { readonly database: Database }): Promise<void> {
-  const typed = app.withTypeProvider<ZodTypeProvider>();
-  typed.get(
+  app.get(
     '/v1/runs',
     {
       config: { scope: 'read' },
@@ -28,7 +26,7 @@ export async function runsPlugin(app: FastifyInstance, { database }: { readonly 
       return sendStream(request, reply as unknown as FastifyReply, showRuns(groups));
     },
   );
-  typed.post(
+  app.post(
     '/v1/runs',
     {
       config: { scope: 'submit' },

@@ -5,7 +5,6 @@
  */
 
 import type { FastifyInstance, FastifyReply, FastifySerializerCompiler } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { forTenant } from '../../db/database.ts';
 import { ndjson } from '../../http/accept.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
@@ -40,7 +39,7 @@ interface JsonHandlerDependencies extends SubmitDependencies {
 }
 
 export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies & StreamHandlerDependencies): void {
-  app.withTypeProvider<ZodTypeProvider>().post(
+  app.post(
     '/v1/batches',
     {
       config: { scope: 'submit' },

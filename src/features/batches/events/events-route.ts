@@ -1,7 +1,6 @@
 /** GET /v1/batches/{batch_id}/events: follow a batch with Server-Sent Events. */
 
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { batchParameter, jobMessage, jobState, sample } from '../../../http/schemas.ts';
 import { sendStream, untilGone } from '../../../http/send-stream.ts';
@@ -81,7 +80,7 @@ export function eventsRoute(
   deps: WatchDependencies & { readonly logger: Logger },
   { counts, watches, closing }: ProgressReaders,
 ): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/batches/:batch_id/events',
     {
       config: { scope: 'read' },

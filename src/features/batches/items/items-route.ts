@@ -1,6 +1,5 @@
 /** GET /v1/batches/{batch_id}/items: list the items of a batch, or export them all. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { ndjson, prefersNdjson } from '../../../http/accept.ts';
 import { invalidParameter } from '../../../http/invalid-parameter.ts';
@@ -15,7 +14,7 @@ import { exportBatchItems, listBatchItems } from './list-items.ts';
 import type { BatchItem } from './read-items.ts';
 
 export function itemsRoute(app: FastifyInstance, deps: BatchDependencies & { readonly logger: Logger }): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/batches/:batch_id/items',
     {
       config: { scope: 'read' },

@@ -1,7 +1,6 @@
 /** The route that lists batches. */
 
 import type { FastifyInstance } from 'fastify';
-import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../../http/list-schemas.ts';
 import type { Clock } from '../../../system/clock.ts';
@@ -43,7 +42,7 @@ const batchFilters = {
 };
 
 export function listRoute(app: FastifyInstance, deps: BatchDependencies & { readonly clock: Clock }): void {
-  app.withTypeProvider<ZodTypeProvider>().get(
+  app.get(
     '/v1/batches',
     {
       config: { scope: 'read' },

@@ -1,6 +1,8 @@
 /** The filter by time. The address holds instants, so a link to "yesterday" shows the same jobs on any day and in any time zone. */
+
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { setFilters } from './filters.tsx';
+import { toOptions } from './markup.tsx';
 import { route } from './route.ts';
 import { nowMs } from './time.tsx';
 
@@ -30,11 +32,7 @@ export function PeriodFilter() {
       <label>
         Time
         <select value={chosen} onChange={({ currentTarget }) => setFilters(namedPeriods()[currentTarget.value] ?? {})}>
-          {[...new Set([...Object.keys(periods), chosen])].map((name) => (
-            <option key={name} value={name}>
-              {name}
-            </option>
-          ))}
+          {toOptions([...new Set([...Object.keys(periods), chosen])].map((name) => [name, name]))}
         </select>
       </label>
       {chosen !== 'all' && (

@@ -1,5 +1,7 @@
 /** One field of a form, with its label, its hint and its errors. Every value is a text: a tick is `on` or empty. */
+
 import { useId } from 'preact/hooks';
+import { toOptions } from '../markup.tsx';
 import type { FormState } from './form.tsx';
 
 export interface FieldLook {
@@ -88,13 +90,7 @@ export function Field(props: FieldProps) {
     <div class={kind === 'number' ? 'field short' : 'field'}>
       <label for={id}>{label}</label>
       {kind === 'choice' ? (
-        <select {...text}>
-          {options.map(([option, words]) => (
-            <option key={option} value={option}>
-              {words}
-            </option>
-          ))}
-        </select>
+        <select {...text}>{toOptions(options)}</select>
       ) : kind === 'json' || kind?.startsWith('secret_') ? (
         <textarea
           {...text}

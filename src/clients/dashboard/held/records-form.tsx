@@ -1,9 +1,11 @@
 /** Takes files or pasted text, and asks what only a person knows: which column counts, and whether records are missing. */
+
 import { useMemo, useState } from 'preact/hooks';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import type { JobSummary, ListRunsData } from '../../library/generated/api-types.ts';
 import { call } from '../api.ts';
 import { count, counted } from '../format.ts';
+import { toOptions } from '../markup.tsx';
 import { Failure, problemText } from '../notice.tsx';
 import { encodings } from '../run/encodings.ts';
 import { inWorker } from '../run/in-worker.ts';
@@ -121,11 +123,7 @@ function control(name: string, label: string, value: string, set: (value: string
     <label key={name} for={`export-${name}`}>
       {label}
       <Tag id={`export-${name}`} value={value} onInput={({ currentTarget }) => set(currentTarget.value)}>
-        {among?.map(([each, text]) => (
-          <option key={each} value={each}>
-            {text}
-          </option>
-        ))}
+        {among && toOptions(among)}
       </Tag>
     </label>
   );

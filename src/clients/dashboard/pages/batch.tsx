@@ -8,6 +8,7 @@ import { Action } from '../action.tsx';
 import { call, download } from '../api.ts';
 import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
+import { Figure } from '../markup.tsx';
 import { NameLink } from '../menu.tsx';
 import { Loaded } from '../notice.tsx';
 import { onDemand } from '../on-demand.tsx';
@@ -149,54 +150,37 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
       </div>
       <dl class="figures">
         {states.map((state) => (
-          <div key={state}>
-            <dt>
+          <Figure
+            key={state}
+            name={
               <State is={state} word={state === 'scheduled' && batch.following ? 'scheduled, or at the API' : state} />
-            </dt>
-            <dd>
-              <a href={link('batches', batch_id, { state })}>{count(jobs[state as keyof typeof jobs])}</a>
-            </dd>
-          </div>
+            }
+          >
+            <a href={link('batches', batch_id, { state })}>{count(jobs[state as keyof typeof jobs])}</a>
+          </Figure>
         ))}
-        {batch.suspects > 0 && (
-          <div>
-            <dt>suspect</dt>
-            <dd>{count(batch.suspects)}</dd>
-          </div>
-        )}
+        {batch.suspects > 0 && <Figure name="suspect">{count(batch.suspects)}</Figure>}
         {(['rejected', 'conflict'] as const)
           .filter((verdict) => counts[verdict] > 0)
           .map((verdict) => (
-            <div key={verdict}>
-              <dt>{verdict === 'conflict' ? 'in conflict' : verdict}</dt>
-              <dd>
-                <a href={link('batches', batch_id, { verdict })}>{count(counts[verdict])}</a>
-              </dd>
-            </div>
+            <Figure key={verdict} name={verdict === 'conflict' ? 'in conflict' : verdict}>
+              <a href={link('batches', batch_id, { verdict })}>{count(counts[verdict])}</a>
+            </Figure>
           ))}
         {upstreams.length > 0 && (
-          <div>
-            <dt>sent to</dt>
-            <dd>
-              {upstreams.map((name, at) => (
-                <span key={name}>
-                  {at > 0 && ', '}
-                  <NameLink page="upstreams" name={name} />
-                </span>
-              ))}
-            </dd>
-          </div>
+          <Figure name="sent to">
+            {upstreams.map((name, at) => (
+              <span key={name}>
+                {at > 0 && ', '}
+                <NameLink page="upstreams" name={name} />
+              </span>
+            ))}
+          </Figure>
         )}
-        <div>
-          <dt>id</dt>
-          <dd>{shortId(batch_id)}</dd>
-        </div>
-        <div>
-          <dt>submitted</dt>
-          <dd>
-            <Ago time={created_at} />
-          </dd>
-        </div>
+        <Figure name="id">{shortId(batch_id)}</Figure>
+        <Figure name="submitted">
+          <Ago time={created_at} />
+        </Figure>
       </dl>
     </>
   );

@@ -1,4 +1,5 @@
 /** Jobs that fit a filter, newest first: where a person investigates, and where the search and the figures of other pages lead. */
+
 import { useEffect, useState } from 'preact/hooks';
 import { jobStates } from '../../../system/job-values.ts';
 import type { BatchProgress, JobSummary, Overview } from '../../library/generated/api-types.ts';
@@ -7,6 +8,7 @@ import { call } from '../api.ts';
 import { Filters, useNames } from '../filters.tsx';
 import { shortCount } from '../format.ts';
 import { List } from '../list.tsx';
+import { Figure } from '../markup.tsx';
 import { InOtherTenants } from '../other-tenants.tsx';
 import { namedPeriods, PeriodFilter } from '../period-filter.tsx';
 import { usePolled } from '../poll.ts';
@@ -135,16 +137,11 @@ function JobCounts({ filter: { batch_id, state: _, ...others } }: { readonly fil
       {jobStates
         .filter((state) => jobs[state] > 0)
         .map((state) => (
-          <div key={state}>
-            <dt>
-              <State is={state} />
-            </dt>
-            <dd>
-              <a href={link(batch_id === undefined ? 'jobs' : 'batches', batch_id, { state })}>
-                {shortCount(jobs[state])}
-              </a>
-            </dd>
-          </div>
+          <Figure key={state} name={<State is={state} />}>
+            <a href={link(batch_id === undefined ? 'jobs' : 'batches', batch_id, { state })}>
+              {shortCount(jobs[state])}
+            </a>
+          </Figure>
         ))}
     </dl>
   );

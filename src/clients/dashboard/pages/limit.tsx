@@ -1,4 +1,5 @@
 /** One rate limit: its state with the evidence, its use over time, and the controls. */
+
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { parentLimit } from '../../../system/job-limit.ts';
@@ -14,6 +15,7 @@ import { call } from '../api.ts';
 import { Chart } from '../chart.tsx';
 import { count, counted, words } from '../format.ts';
 import { List } from '../list.tsx';
+import { Figure } from '../markup.tsx';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
 import { readAll } from '../read-page.ts';
@@ -121,20 +123,11 @@ function Window({ window, definition, paused }: WithPaused & WindowProps) {
       </div>
       <Chart window={window} />
       <dl class="figures">
-        <div>
-          <dt>used</dt>
-          <dd>
-            <Usage window={window} />
-          </dd>
-        </div>
-        <div>
-          <dt>waiting</dt>
-          <dd>{counted(waiting_jobs, 'job')}</dd>
-        </div>
-        <div>
-          <dt>running</dt>
-          <dd>{counted(in_flight, 'call')}</dd>
-        </div>
+        <Figure name="used">
+          <Usage window={window} />
+        </Figure>
+        <Figure name="waiting">{counted(waiting_jobs, 'job')}</Figure>
+        <Figure name="running">{counted(in_flight, 'call')}</Figure>
       </dl>
     </>
   );

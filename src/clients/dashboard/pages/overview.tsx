@@ -12,6 +12,7 @@ import type {
 import { shownTenant } from '../access.ts';
 import { Activity } from '../activity.tsx';
 import { count, counted, shortCount } from '../format.ts';
+import { Figure } from '../markup.tsx';
 import { Failure, Loaded, problemText } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { readPage } from '../read-page.ts';
@@ -139,12 +140,9 @@ function Figures({ jobs, workers }: OverviewData) {
   return (
     <dl class="figures">
       {figures.map(([name, state, note]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>
-            <a href={link('jobs', null, { state })}>{shortCount(jobs[state])}</a> <span class="note">{note}</span>
-          </dd>
-        </div>
+        <Figure key={name} name={name}>
+          <a href={link('jobs', null, { state })}>{shortCount(jobs[state])}</a> <span class="note">{note}</span>
+        </Figure>
       ))}
     </dl>
   );

@@ -1,6 +1,8 @@
 /** The controls of the form, each bound to one setting. A control that an error names is marked. */
+
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { toOptions } from '../markup.tsx';
 import { change, failure, isSending, settings } from './draft.ts';
 import { labels } from './option-words.ts';
 import type { Settings } from './tasks.ts';
@@ -81,11 +83,7 @@ export function Choice(
   return (
     <Labelled {...props}>
       <select {...bound(props)} required={props.required === true}>
-        {props.among.map(([value, text]) => (
-          <option key={value} value={value}>
-            {text}
-          </option>
-        ))}
+        {toOptions(props.among)}
       </select>
     </Labelled>
   );

@@ -15,7 +15,6 @@ import { readMissingPaces } from '../../engine/io/definitions/read-missing-paces
 import { listStored, readStored, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { highestRevision, removeStored } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
-import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
 import {
   type DefinitionKind,
   type RateLimit,
@@ -45,7 +44,6 @@ import {
 import { applyPatch, patchLimit, readCredentialsToPatch } from './merge-patch.ts';
 import { withoutShownCredentials } from './shown-credentials.ts';
 import { isInUse } from './unfinished-jobs.ts';
-import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
 
 export type { DefinitionDependencies };
 
@@ -68,22 +66,6 @@ export async function listDefinitions<K extends DefinitionKind>(
   if (items.length <= limit) return { items, next: null };
   items.pop();
   return { items, next: items.at(-1)!.name };
-}
-
-/** The current cooldowns of these upstreams. For each upstream, the one that ends last comes first. */
-export function listCooldowns(
-  { database }: Pick<DefinitionDependencies, 'database'>,
-  upstreams: readonly string[],
-): Promise<UpstreamCooldown[]> {
-  return readUpstreamCooldowns(database, upstreams);
-}
-
-/** The current paces of these upstreams. */
-export function listPaces(
-  { database }: Pick<DefinitionDependencies, 'database'>,
-  upstreams: readonly string[],
-): Promise<UpstreamPace[]> {
-  return readUpstreamPaces(database, upstreams);
 }
 
 /** Who paused these upstreams or queues, in the same order. null: unknown or not paused. */

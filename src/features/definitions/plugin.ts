@@ -10,7 +10,7 @@ import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import { unreadableObstacle } from '../../engine/decisions/reports/obstacle.ts';
 import type { Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { readUpstreamObstacles } from '../../engine/io/reports/read-obstacles.ts';
-import { readUpstreamOverloads } from '../../engine/io/windows/read-paces.ts';
+import { readUpstreamOverloads, readUpstreamPaces } from '../../engine/io/windows/read-paces.ts';
 import { type DefinitionKind, kindWords } from '../../engine/model/definitions/definitions.ts';
 import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { addJsonParser } from '../../http/json-parser.ts';
@@ -24,9 +24,7 @@ import {
   type DefinitionDependencies,
   deleteDefinition,
   getDefinition,
-  listCooldowns,
   listDefinitions,
-  listPaces,
   listPauses,
   type Put,
   patchDefinition,
@@ -51,6 +49,7 @@ import {
   withWarnings,
 } from './schemas.ts';
 import { showCredentials } from './shown-credentials.ts';
+import { readUpstreamCooldowns } from './upstream-cooldowns.ts';
 
 const kinds = {
   upstreams: { path: '/admin/upstreams', one: 'an upstream', many: 'upstreams', id: 'Upstream' },
@@ -358,8 +357,8 @@ async function show(
   const pausable = shown.map((item, at) => ({ ...item, pause: showPause(pauses[at]) }));
   if (kind === 'queues') return pausable;
   const names = items.map((item) => item.name);
-  const cooldowns = await listCooldowns(deps, names);
-  const paces = await listPaces(deps, names);
+  const cooldowns = await readUpstreamCooldowns(deps.database, names);
+  const paces = await readUpstreamPaces(deps.database, names);
   const overloads = await readUpstreamOverloads(deps.database, names);
   const { obstacles, now } = await readUpstreamObstacles(deps.database, names);
   const unread = items.flatMap(({ name, unreadable }) =>

@@ -4,6 +4,7 @@
  * limit changes, but the calls of the current minute still count. The learned pace and a wait for the API's quota
  * continue too.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { and, eq, isNull } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
@@ -16,9 +17,9 @@ import type { PackEntry } from '../../../engine/model/definitions/pack-entry.ts'
 import {
   type DefinitionDependencies,
   deleteDefinition,
-  listCooldowns,
   putDefinition,
 } from '../../../features/definitions/manage-definitions.ts';
+import { readUpstreamCooldowns } from '../../../features/definitions/upstream-cooldowns.ts';
 import type { LocalPlan } from '../plan/plan.ts';
 
 const maxLimits = 1_000_000;
@@ -42,7 +43,7 @@ export async function applyPlan(deps: DefinitionDependencies, plan: LocalPlan): 
   // An earlier run may have left the API paused. The pause ends if the credentials have changed, because a Retry-After
   // for the old ones says nothing about the new ones. A pause for an outage ends too, because the outage may be over.
   const hasOtherSecrets = !isDeepStrictEqual(secretsOf(before.definition, secretVersions), secretsOf(definition, []));
-  const cooldowns = await listCooldowns(deps, [upstream]);
+  const cooldowns = await readUpstreamCooldowns(database, [upstream]);
   if (hasOtherSecrets || cooldowns.some(({ reason }) => reason === 'outage'))
     await resumeUpstreamNow(database, upstream, null);
 }

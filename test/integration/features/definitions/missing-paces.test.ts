@@ -1,9 +1,11 @@
 /** The warning for `"pace": "even"` without a rate. The claim is its judge: it appears if a claim under a limit spreads nothing. */
+
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { checkCommand } from '../../../../src/cli/check.ts';
+import { readUpstreamPaces } from '../../../../src/engine/io/windows/read-paces.ts';
 import { applyConfigFile } from '../../../../src/features/config-file/apply-config-file.ts';
-import { listPaces, patchDefinition, putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
+import { patchDefinition, putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
@@ -49,7 +51,7 @@ t.test('an upstream with a limit is warned of exactly if its claims spread nothi
     for (const queue of usedQueues) await addJobs({ count: 1, upstream: name, queue });
     const { jobs } = await claim(10);
     t.ok(jobs.length > 0);
-    const isSpread = (await listPaces(deps, [name])).length > 0;
+    const isSpread = (await readUpstreamPaces(deps.database, [name])).length > 0;
     // The pause keeps its other jobs out of the next claims.
     const { warnings } = await patchDefinition(deps, 'upstreams', name, { paused: true });
     t.equal(warnings.length, isSpread ? 0 : 1, JSON.stringify([limit, usedQueues]));

@@ -22,64 +22,52 @@ import { cancelBatch, cancelJob } from './cancel.ts';
 const jobPath = '/v1/jobs/:job_id';
 const access = { scope: 'submit' } as const;
 
+const batchActions = [
+  {
+    operationId: 'cancelBatch',
+    name: 'cancel',
+    act: cancelBatch,
+    summary: 'Cancel a batch',
+    description:
+      'Cancels the jobs that this batch created and that wait (`scheduled`, `ready`, `held`). Jobs of its duplicates belong to other batches and continue. Calls in progress end, and then `status` becomes `cancelled`. Repeating the request is safe. If the batch is `completed`, the response is 409 with its `state`.',
+  },
+  {
+    operationId: 'resumeBatch',
+    name: 'resume',
+    act: resumeBatch,
+    summary: 'Resume a batch',
+    description:
+      'For a batch with `held_by`: an answer such as 401 said that no call of a lane would succeed, so the lane was stopped. Correct the cause first, for example the credentials. This call then opens every stopped lane in which jobs of the batch wait, also for the jobs of other batches there. The jobs go on in their old order, with nothing spent. If the answers are still the same, the lane is stopped again. A batch without a stopped lane does not change.',
+  },
+  {
+    operationId: 'closeBatch',
+    name: 'close',
+    act: closeBatch,
+    summary: 'Close an incomplete batch',
+    description:
+      'Ends an `incomplete` batch whose stream will not be resumed. Stored items stay. If a stream still sends lines, it ends with an error. Sluice closes a batch automatically after 24 hours without a line. Any other batch does not change.',
+  },
+];
+
 /** Routes that cancel, resume and close batches. */
 export async function batchInterventionsPlugin(app: FastifyInstance, deps: BatchDependencies): Promise<void> {
-  app.post(
-    '/v1/batches/:batch_id/cancel',
-    {
-      config: access,
-      schema: {
-        operationId: 'cancelBatch',
-        summary: 'Cancel a batch',
-        description:
-          'Cancels the jobs that this batch created and that wait (`scheduled`, `ready`, `held`). Jobs of its duplicates belong to other batches and continue. Calls in progress end, and then `status` becomes `cancelled`. Repeating the request is safe. If the batch is `completed`, the response is 409 with its `state`.',
-        tags: ['batches'],
-        params: batchParameter,
-        errors: ['conflict'],
-        response: { 200: batchProgressSchema.describe('The current state') },
+  for (const { name, act, ...words } of batchActions) {
+    app.post(
+      `/v1/batches/:batch_id/${name}`,
+      {
+        config: access,
+        schema: {
+          ...words,
+          tags: ['batches'],
+          params: batchParameter,
+          errors: ['conflict'],
+          response: { 200: batchProgressSchema.describe('The current state') },
+        },
       },
-    },
-    async ({ principal: { tenant }, params }) =>
-      showProgress(await cancelBatch(forTenant(deps, tenant), tenant, params.batch_id)),
-  );
-
-  app.post(
-    '/v1/batches/:batch_id/resume',
-    {
-      config: access,
-      schema: {
-        operationId: 'resumeBatch',
-        summary: 'Resume a batch',
-        description:
-          'For a batch with `held_by`: an answer such as 401 said that no call of a lane would succeed, so the lane was stopped. Correct the cause first, for example the credentials. This call then opens every stopped lane in which jobs of the batch wait, also for the jobs of other batches there. The jobs go on in their old order, with nothing spent. If the answers are still the same, the lane is stopped again. A batch without a stopped lane does not change.',
-        tags: ['batches'],
-        params: batchParameter,
-        errors: ['conflict'],
-        response: { 200: batchProgressSchema.describe('The current state') },
-      },
-    },
-    async ({ principal: { tenant }, params }) =>
-      showProgress(await resumeBatch(forTenant(deps, tenant), tenant, params.batch_id)),
-  );
-
-  app.post(
-    '/v1/batches/:batch_id/close',
-    {
-      config: access,
-      schema: {
-        operationId: 'closeBatch',
-        summary: 'Close an incomplete batch',
-        description:
-          'Ends an `incomplete` batch whose stream will not be resumed. Stored items stay. If a stream still sends lines, it ends with an error. Sluice closes a batch automatically after 24 hours without a line. Any other batch does not change.',
-        tags: ['batches'],
-        params: batchParameter,
-        errors: ['conflict'],
-        response: { 200: batchProgressSchema.describe('The current state') },
-      },
-    },
-    async ({ principal: { tenant }, params }) =>
-      showProgress(await closeBatch(forTenant(deps, tenant), tenant, params.batch_id)),
-  );
+      async ({ principal: { tenant }, params }) =>
+        showProgress(await act(forTenant(deps, tenant), tenant, params.batch_id)),
+    );
+  }
 }
 
 /** Routes that cancel, retry and dismiss one job or many. */

@@ -2,10 +2,14 @@
 
 /** undefined: there is nothing at this pointer. */
 export function valueAt(json: unknown, pointer: string): unknown {
+  return valueAtPath(json, namesOf(pointer));
+}
+
+export function valueAtPath(json: unknown, path: readonly PropertyKey[]): unknown {
   let value = json;
-  for (const name of namesOf(pointer)) {
+  for (const name of path) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return undefined;
-    value = (value as Record<string, unknown>)[name];
+    value = (value as Record<PropertyKey, unknown>)[name];
   }
   return value;
 }

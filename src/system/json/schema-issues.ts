@@ -3,11 +3,12 @@
  * code (`required`, `unknown_field`, `invalid`). Used for bodies, parameters and definitions alike, so that one mistake
  * has one name everywhere.
  */
+
 import { z } from 'zod';
 import { type Issue, quoted } from '../errors.ts';
 import { nearName } from '../near-name.ts';
 import { cureFor, kindOf, otherWords, valueNotes } from './foreign-fields.ts';
-import { namesOf } from './json-pointer.ts';
+import { namesOf, valueAtPath } from './json-pointer.ts';
 
 type ZodIssue = z.core.$ZodIssue;
 type Checked<T> = { readonly value: T; readonly issues?: never } | { readonly value?: never; readonly issues: Issue[] };
@@ -73,7 +74,7 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
   const pointer = jsonPointer(zodIssue.path, prefix);
   const form = zodIssue.message.startsWith(formStart) ? `; ${zodIssue.message}` : '';
   if (zodIssue.code === 'unrecognized_keys') {
-    const given = valueAt(input, zodIssue.path) ?? {};
+    const given = valueAtPath(input, zodIssue.path) ?? {};
     return zodIssue.keys.slice(0, maxIssues).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
@@ -85,7 +86,7 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
       { pointer, code: 'invalid', message: `the name ${zodIssue.issues.map((inner) => inner.message).join('; ')}` },
     ];
   }
-  const absent = zodIssue.path.length > 0 && valueAt(input, zodIssue.path) === undefined;
+  const absent = zodIssue.path.length > 0 && valueAtPath(input, zodIssue.path) === undefined;
   // A refinement knows why the field is required.
   const issue = absent
     ? { code: 'required', message: zodIssue.code === 'custom' && form === '' ? zodIssue.message : `is required${form}` }
@@ -149,13 +150,4 @@ function unitOf(zodIssue: ZodIssue): string {
   const name = String(zodIssue.path.at(-1));
   if (name === 'per' || name.endsWith('_s')) return ' of seconds, such as 60 for a minute';
   return name.endsWith('_ms') ? ' of milliseconds' : '';
-}
-
-function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {
-  let value = input;
-  for (const part of path) {
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, part)) return undefined;
-    value = (value as Record<PropertyKey, unknown>)[part];
-  }
-  return value;
 }

@@ -24,7 +24,7 @@ export class Digest {
   }
 }
 
-export async function digestOfAll(pieces: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<string> {
+export async function digestOfAll(pieces: AsyncIterable<string | Uint8Array>, signal?: AbortSignal): Promise<string> {
   const digest = new Digest();
   for await (const piece of pieces) {
     signal?.throwIfAborted();

@@ -13,7 +13,7 @@ import { type Sentence, sentence } from '../../../system/text-file/sentence.ts';
 import { keyedItems } from '../../in-process/items.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
-import { Digest } from '../calls/digest.ts';
+import { digestOfAll } from '../calls/digest.ts';
 import { pathPattern } from '../calls/path-pattern.ts';
 import { unlessForbidden } from '../expected-errors.ts';
 import { type Objection, ObjectionRows, withoutKnownStrays } from '../objections/objection.ts';
@@ -95,7 +95,7 @@ async function planPosts(submission: Submission, own: OwnKeys, options: Options)
       yield isReshaped(call) ? withKey(text, call!.name!.key, { duplicate_of: call!.name!.jobId }) : text;
     }
   }
-  return { lines, idempotencyKey: submissionKey({ sha256: await digestOfLines(lines) }, defaults), objections, sends };
+  return { lines, idempotencyKey: submissionKey({ sha256: await digestOfAll(lines()) }, defaults), objections, sends };
 }
 
 async function hasBatch({ client, signal }: Submission, { idempotencyKey }: SubmitPlan): Promise<boolean> {
@@ -130,13 +130,7 @@ async function planWrites(submission: Submission, own: OwnKeys, options: Options
   if (key !== undefined) return { ...plan, ...(await replayPlan(submission, own, plan, key)), idempotencyKey: key };
   // A key from the lines could replay a refusal whose cause has passed.
   if (plan.idempotencyKey !== undefined || plan.dependsOnStates) return plan;
-  return { ...plan, idempotencyKey: submissionKey({ sha256: await digestOfLines(plan.lines) }, submission.defaults) };
-}
-
-async function digestOfLines(lines: () => AsyncIterable<string | Uint8Array>): Promise<string> {
-  const digest = new Digest();
-  for await (const line of lines()) digest.add(line);
-  return digest.hex();
+  return { ...plan, idempotencyKey: submissionKey({ sha256: await digestOfAll(plan.lines()) }, submission.defaults) };
 }
 
 /** The objections to the file itself, with those that only `submit` has. */

@@ -4,6 +4,7 @@
  * (`{"name": "Ada"}`), which templates turn into a call.
  */
 
+import { parseJson } from '../../../system/json/json-pointer.ts';
 import { JsonReader } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
 import { type SyntaxIssue, syntaxIssueIn } from '../../../system/json/syntax-issue.ts';
@@ -20,13 +21,9 @@ export function jsonProblem(text: string, describePlace = asCharacter): string |
   const exceeded = exceededLimit(text, jsonLimits);
   if (exceeded === 'levels') return `nests deeper than ${jsonLimits.levels} levels`;
   if (exceeded !== null) return `has more than ${jsonLimits.values} arrays, objects and members`;
-  try {
-    JSON.parse(text);
-    return null;
-  } catch {
-    const issue = syntaxIssueIn(text);
-    return `is not valid JSON${issue === null ? '' : ` at ${describePlace(issue)}: ${issue.cause}`}`;
-  }
+  if (parseJson(text) !== undefined) return null;
+  const issue = syntaxIssueIn(text);
+  return `is not valid JSON${issue === null ? '' : ` at ${describePlace(issue)}: ${issue.cause}`}`;
 }
 
 /**

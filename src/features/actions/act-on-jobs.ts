@@ -2,7 +2,9 @@
  * Applies an action to all jobs that a filter selects, in transactions of some hundred jobs. A changed job is no longer selected,
  * so after an interruption, the same request does the rest. The routes of jobs, batches and dead letters all run here.
  */
+
 import { v7 as newId } from 'uuid';
+import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
@@ -21,12 +23,13 @@ export interface ActionRequest {
 }
 
 /** Where an action goes on. */
-interface Position {
-  readonly id: string;
-  readonly beganUs: number;
-  readonly isPreparing: boolean;
-  readonly before: string | null;
-}
+export const positionSchema = z.object({
+  id: z.uuid(),
+  beganUs: z.number(),
+  isPreparing: z.boolean(),
+  before: z.string().nullable(),
+});
+type Position = Readonly<z.output<typeof positionSchema>>;
 
 export interface Run extends ActionRequest, Pick<Position, 'id' | 'beganUs'> {
   readonly database: Database;

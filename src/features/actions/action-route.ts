@@ -3,6 +3,7 @@
  * A filter can match a million jobs, so one request handles only the first ones, and returns a `next_cursor`. The client
  * repeats its request with that cursor until the cursor is null.
  */
+
 import type { FastifyContextConfig, FastifyInstance } from 'fastify';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
@@ -10,7 +11,7 @@ import { ProblemError } from '../../system/errors.ts';
 import { sha256 } from '../../system/sha256.ts';
 import { toJobFilter } from '../jobs/filter-schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
-import { actOnJobs, type JobAction, showCounts } from './act-on-jobs.ts';
+import { actOnJobs, type JobAction, positionSchema, showCounts } from './act-on-jobs.ts';
 import { type LogDependencies, withLogLine } from './action-log.ts';
 import { actionRequestSchema, actionResultSchema, type retryActionSchema } from './schemas.ts';
 
@@ -29,13 +30,6 @@ const maxPages = 2;
 
 const repeatText =
   'Repeat the request with its `next_cursor` until that is null. Jobs that were accepted after the first request are left alone. If a request breaks off, repeat it.';
-
-const positionSchema = z.object({
-  id: z.uuid(),
-  beganUs: z.number(),
-  isPreparing: z.boolean(),
-  before: z.string().nullable(),
-});
 
 export function actionRoute(
   app: FastifyInstance,

@@ -5,9 +5,11 @@
  * Three limits apply. Sluice stores `limit` bytes, such as 64 KiB. It keeps more in memory if the upstream's rules need
  * to read more. It then reads and discards up to 1 MiB, before it closes the socket.
  */
+
 import * as crypto from 'node:crypto';
 import { sha256 } from '../../../../system/sha256.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { longestEscape, redactBytes, redactCutSecret } from '../../credentials/redact-secrets.ts';
 import { maxParsedBytes } from './answer-json.ts';
 import { isEventStream } from './event-stream.ts';
@@ -31,21 +33,8 @@ export function ruleBytesOf({ answers }: Pick<Upstream, 'answers'>): number {
   return Math.max(answers.max_bytes, maxParsedBytes);
 }
 
-export interface KeptBody {
-  /** The first bytes, upstream secrets redacted. Cut between two characters. */
-  readonly body: Buffer;
-  /** Like `body`, but with the bytes in memory beyond the limit. */
-  readonly uncut: Buffer;
-  /** The body is longer than the part that rules read. */
-  readonly overlong: boolean;
-  /** `body` has all that the API sent. */
-  readonly complete: boolean;
-  readonly excerpt: string;
-  /** `excerpt` has only the start of the body. */
-  readonly truncated: boolean;
-  /** In lower-case hex. */
-  readonly sha256: string;
-}
+/** Its `body` is cut between two characters. `uncut` also has the bytes in memory beyond the limit. */
+export type KeptBody = Required<Omit<UpstreamAnswer, 'status' | 'headers' | 'ended' | 'events'>>;
 
 /** Takes the decoded body of one response. */
 export type BodyReader = Pick<AnswerBody, 'isLong' | 'add' | 'finish'>;

@@ -1,9 +1,6 @@
 /** The embedded PostgreSQL cannot start. The message says what to do and is printed without a stack. */
 export class EmbeddedError extends Error {
-  constructor(message: string, options: { cause?: unknown } = {}) {
-    super(message, options);
-    this.name = 'EmbeddedError';
-  }
+  override name = 'EmbeddedError';
 }
 
 /** Follows each advice to use another database, because a user may be in the middle of a file or a batch. */

@@ -143,7 +143,7 @@ export class PrefetchMeter {
    */
   #activity(groupId: number): Activity {
     const now = this.#clock.monotonicMs();
-    const group = this.#groups.get(groupId) ?? {
+    const group = this.#groups.getOrInsertComputed(groupId, () => ({
       calls: 0,
       ended: 0,
       activeMs: 0,
@@ -152,10 +152,9 @@ export class PrefetchMeter {
       speed: 0,
       cheapInRow: 0,
       untilPrefetch: 0,
-    };
+    }));
     if (group.calls > 0) group.activeMs += now - group.changedAtMs;
     group.changedAtMs = now;
-    this.#groups.set(groupId, group);
     return group;
   }
 }

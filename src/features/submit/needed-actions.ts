@@ -26,10 +26,7 @@ export function reportWaits(
 ): { causes: ActionCause[]; reported: Reported } | null {
   // An account has a lane in each queue. Its newest wait counts.
   const newest = new Map<string, Wait>();
-  for (const wait of waits.toSorted((a, b) => b.sinceMs - a.sinceMs)) {
-    const id = waitId(wait);
-    if (!newest.has(id)) newest.set(id, wait);
-  }
+  for (const wait of waits.toSorted((a, b) => b.sinceMs - a.sinceMs)) newest.getOrInsert(waitId(wait), wait);
   const all = [...newest].map(([id, wait]) => ({ id, wait, isNew: wait.sinceMs > (before[id] ?? -1) }));
   if (!all.some(({ isNew }) => isNew)) return null;
 

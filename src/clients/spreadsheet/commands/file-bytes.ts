@@ -1,6 +1,5 @@
 /** The bytes of a file on disk, or of a pipe. A run reads its input several times, so the file must not change meanwhile. */
-import type { Stats } from 'node:fs';
-import { createReadStream } from 'node:fs';
+import { createReadStream, type Stats } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { type Bytes, blobBytes, pieceBytes } from '../../../system/text-file/bytes.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
@@ -20,19 +19,15 @@ export async function fileBytes(path: string): Promise<Bytes> {
   return {
     size: first.size,
     async *read(from = 0, to = first.size) {
-      const file = await open(path).catch(unreadable);
-      try {
-        const end = Math.min(to, first.size);
-        for (let at = from; at < end;) {
-          const piece = new Uint8Array(Math.min(pieceBytes, end - at));
-          const { bytesRead } = await file.read(piece, 0, piece.length, at).catch(unreadable);
-          checkUnchanged(await file.stat());
-          if (bytesRead === 0) return;
-          at += bytesRead;
-          yield piece.subarray(0, bytesRead);
-        }
-      } finally {
-        await file.close();
+      await using file = await open(path).catch(unreadable);
+      const end = Math.min(to, first.size);
+      for (let at = from; at < end;) {
+        const piece = new Uint8Array(Math.min(pieceBytes, end - at));
+        const { bytesRead } = await file.read(piece, 0, piece.length, at).catch(unreadable);
+        checkUnchanged(await file.stat());
+        if (bytesRead === 0) return;
+        at += bytesRead;
+        yield piece.subarray(0, bytesRead);
       }
     },
   };

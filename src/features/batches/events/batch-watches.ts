@@ -162,7 +162,7 @@ export class BatchWatches {
   }
 
   #enter(tenant: string, batchId: string, follows: boolean, pivot?: UnfinishedJob): Watched {
-    const watched: Watched = this.#watched.get(keyOf({ tenant, batchId })) ?? {
+    const watched: Watched = this.#watched.getOrInsertComputed(keyOf({ tenant, batchId }), () => ({
       tenant,
       batchId,
       clients: 0,
@@ -174,8 +174,7 @@ export class BatchWatches {
       failure: undefined,
       listeners: new Set(),
       pages: new Map(),
-    };
-    this.#watched.set(keyOf(watched), watched);
+    }));
     watched.clients += 1;
     if (follows) watched.followers += 1;
     if (!this.#running) {

@@ -98,8 +98,5 @@ export class LineSplitter {
 
 /** Nothing but spaces, tabs and CRs. */
 function isBlank(bytes: Buffer): boolean {
-  for (const byte of bytes) {
-    if (byte !== 0x20 && byte !== 0x09 && byte !== carriageReturn) return false;
-  }
-  return true;
+  return bytes.every((byte) => byte === 0x20 || byte === 0x09 || byte === carriageReturn);
 }

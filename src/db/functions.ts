@@ -4,12 +4,13 @@
  * Each version of these texts has a schema of its own, named after their hash. A process calls only the functions that it
  * was written with, so old and new replicas can work side by side on the same tables.
  */
+
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Clock } from '../system/clock.ts';
 import type { Logger } from '../system/logger.ts';
-import type { Database } from './database.ts';
+import type { Database, Queryable } from './database.ts';
 import { expandPlans } from './plans.ts';
 
 /** The relative path is the same in `src` and in `dist`. */
@@ -59,4 +60,15 @@ export async function keepFunctions(
       .query(markFunctionsUsed)
       .catch((err: unknown) => logger.warn({ err }, 'the functions in use could not be recorded; retrying in an hour'));
   }
+}
+
+/** The value of one SQL expression, such as the call of a function. With a `name`, each connection prepares it once. */
+export async function selectValue<T>(
+  client: Queryable,
+  expression: string,
+  values?: readonly unknown[],
+  name?: string,
+): Promise<T> {
+  const [row] = await client.query<{ value: T }>(`select ${expression} as value`, values, name);
+  return row!.value;
 }

@@ -1,6 +1,6 @@
 /** Reads the facts from which `next-step.ts` chooses. The SQL functions are in sql/reports/advice.sql. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { longestWorkMs } from '../../engine/decisions/outcome/lookups/found-record.ts';
 import { findLookup } from '../../engine/decisions/outcome/lookups/lookup.ts';
@@ -219,13 +219,12 @@ export function sampleFailures(
 }
 
 export async function findFailuresOfBatch(database: Database, batchId: string, max: number): Promise<string[]> {
-  const text = `select ${fn}.first_failures($1, $2) as ids`;
-  return (await database.query<{ ids: string[] }>(text, [batchId, max]))[0]!.ids;
+  return selectValue(database, `${fn}.first_failures($1, $2)`, [batchId, max]);
 }
 
 export async function findFreeInOrder(database: Database, jobIds: readonly string[]): Promise<string[]> {
   if (jobIds.length === 0) return [];
-  return (await database.query<{ ids: string[] }>(`select ${fn}.free_in_order($1) as ids`, [jobIds]))[0]!.ids;
+  return selectValue(database, `${fn}.free_in_order($1)`, [jobIds]);
 }
 
 /** A row of `fn.closed_jobs`. */
@@ -240,8 +239,7 @@ export function findClosedJobs(database: Database, batchId: string, max: number,
 }
 
 export async function findSuspectExamples(database: Database, batchId: string, max: number): Promise<string[]> {
-  const text = `select ${fn}.suspect_examples($1, $2) as ids`;
-  return (await database.query<{ ids: string[] }>(text, [batchId, max]))[0]!.ids;
+  return selectValue(database, `${fn}.suspect_examples($1, $2)`, [batchId, max]);
 }
 
 /** Items in conflict, by the present state of the job that has their key, or of its last replacement. */

@@ -1,6 +1,6 @@
 /** Reads the facts for `outlook.ts`, `job-problems.ts` and `waiting-jobs.ts`. Most SQL functions are in sql/reports/outlook.sql. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 
 /** A row of `fn.open_replacements`. */
 export interface Replacement {
@@ -24,8 +24,8 @@ export function readOpenReplacements(
 
 /** Whether none of these waiting jobs can go on without a person. */
 export async function areStuck(database: Database, jobIds: readonly string[]): Promise<boolean> {
-  const text = `select ${fn}.are_refused_or_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`;
-  return (await database.query<{ areStuck: boolean }>(text, [jobIds]))[0]!.areStuck;
+  const text = `${fn}.are_refused_or_stuck($1, ${fn}.at_us(${fn}.clock_us()))`;
+  return selectValue(database, text, [jobIds]);
 }
 
 /** The batches among these that have only failing jobs left. */
@@ -54,8 +54,7 @@ export async function findFailureInTheWay(
   ids: string[],
   cancelled: string | null,
 ) {
-  const text = `select ${fn}.failure_in_the_way($1, $2, $3) as id`;
-  return (await database.query<{ id: string }>(text, [batchId, ids, cancelled]))[0]!.id;
+  return selectValue<string>(database, `${fn}.failure_in_the_way($1, $2, $3)`, [batchId, ids, cancelled]);
 }
 
 type Survey = Readonly<Record<'hasOpen' | 'hasAny', boolean>>;

@@ -8,7 +8,7 @@
  */
 
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import { maxCounted } from '../../engine/decisions/reports/cause.ts';
 import type { Failures } from '../../engine/decisions/reports/condition.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
@@ -100,14 +100,12 @@ export async function countJobsOfBatches(
 
 /** A job that gets only 429s while other calls succeed. A poll examines only a few. */
 export async function findThrottledAlone(database: Database, batchId: string): Promise<string | null> {
-  const text = `select (${fn}.throttled_alone($1, 3))[1] as id`;
-  return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
+  return selectValue(database, `(${fn}.throttled_alone($1, 3))[1]`, [batchId], 'find-throttled-alone');
 }
 
 /** @param jobIds they select the lanes to search */
 export async function findPossiblyBadJob(database: Database, tenant: string, jobIds: string[]): Promise<string | null> {
-  const text = `select ${fn}.possibly_bad_job($1, $2) as id`;
-  return (await database.query<{ id: string | null }>(text, [jobIds, tenant], 'find-possibly-bad-job'))[0]!.id;
+  return selectValue(database, `${fn}.possibly_bad_job($1, $2)`, [jobIds, tenant], 'find-possibly-bad-job');
 }
 
 /** The failed and expired jobs of these batches, in the same order, up to 1,000 each. */
@@ -145,18 +143,17 @@ export async function isStuck(
   if (jobs.running > 0) return false;
   const waiting = jobs.scheduled + jobs.ready;
   if (waiting === 0) return true;
-  const [row] = await database.query<{ isStuck: boolean }>(
-    `select ${fn}.is_batch_stuck($1::uuid, $2, ${fn}.at_us(${fn}.clock_us())) as "isStuck"`,
+  return selectValue(
+    database,
+    `${fn}.is_batch_stuck($1::uuid, $2, ${fn}.at_us(${fn}.clock_us()))`,
     [batchId, waiting],
     'is-batch-stuck',
   );
-  return row!.isStuck;
 }
 
 /** Another batch whose cancel would stop the jobs of this batch's duplicates. */
 export async function findSendingBatch(database: Database, batchId: string): Promise<string | null> {
-  const [row] = await database.query<{ id: string | null }>(`select ${fn}.sending_batch($1) as id`, [batchId]);
-  return row!.id;
+  return selectValue(database, `${fn}.sending_batch($1)`, [batchId]);
 }
 
 export async function findBatchOfJob(database: Database, tenant: string, jobId: string): Promise<string | null> {
@@ -166,6 +163,5 @@ export async function findBatchOfJob(database: Database, tenant: string, jobId: 
 }
 
 export async function findRefusedPoll(database: Database, batchId: string): Promise<RefusedPoll | null> {
-  const [row] = await database.query<{ poll: RefusedPoll | null }>(`select ${fn}.refused_poll($1) as poll`, [batchId]);
-  return row!.poll;
+  return selectValue(database, `${fn}.refused_poll($1)`, [batchId]);
 }

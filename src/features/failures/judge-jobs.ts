@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
 import type { SettingsByUpstream } from '../../engine/model/definitions/run-settings.ts';
 import { codeOf } from '../../system/error-code.ts';
@@ -39,12 +39,11 @@ export async function judgeBatch(deps: JobDependencies, batchId: string, request
   const { total } = (await requireBatch(database, request.tenant, batchId)).counts;
   async function* jobIds() {
     for (let from = 0; from < total; from += stepSize) {
-      const [row] = await database.query<{ ids: string[] }>(`select to_json(${fn}.jobs_of_items($1, $2, $3)) as ids`, [
+      yield await selectValue<string[]>(database, `to_json(${fn}.jobs_of_items($1, $2, $3))`, [
         batchId,
         from,
         from + stepSize,
       ]);
-      yield row!.ids;
     }
   }
   return judgeJobs(deps, jobIds(), request);

@@ -17,7 +17,7 @@
 import { and, eq, isNull, sql } from 'drizzle-orm';
 import { alias } from 'drizzle-orm/pg-core';
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import { anyOf, orm } from '../../db/orm.ts';
 import { doneJobs, jobs as jobsTable, idempotencyKeys as keys, parkedJobs } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
@@ -199,8 +199,7 @@ async function findExclusions(
 }
 
 async function findErased(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {
-  const [row] = await client.query<{ ids: string[] | null }>(`select ${fn}.erased_among($1) as ids`, [jobIds]);
-  return row!.ids ?? [];
+  return (await selectValue<string[] | null>(client, `${fn}.erased_among($1)`, [jobIds])) ?? [];
 }
 
 async function inDefinedGroups(

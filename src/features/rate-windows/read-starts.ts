@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import { chargeOf, estimateOf, sentCalls } from '../../engine/io/windows/read-rate-windows.ts';
 import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 
@@ -38,12 +38,13 @@ export interface StartGroup {
 /** The latest part of the span that has at most `max` attempts, of any upstream. Returns its beginning. */
 export async function affordableFrom(database: Database, { fromUs, toUs }: Span, max: number): Promise<number> {
   for (let spanUs = toUs - fromUs; ; spanUs = Math.floor(spanUs / 3)) {
-    const [row] = await database.query<{ fits: boolean }>(
-      `select not exists (select from sluice.attempts a
-                           where a.started_at >= ${fn}.at_us($1) and a.started_at < ${fn}.at_us($2) offset $3) as fits`,
+    const fits = await selectValue<boolean>(
+      database,
+      `not exists (select from sluice.attempts a
+                           where a.started_at >= ${fn}.at_us($1) and a.started_at < ${fn}.at_us($2) offset $3)`,
       [toUs - spanUs, toUs, max],
     );
-    if (row!.fits) return toUs - spanUs;
+    if (fits) return toUs - spanUs;
   }
 }
 
@@ -73,14 +74,14 @@ export async function readActivity(
 
 /** When the size of this window last changed: by the limit, or by an account that gives it a size. */
 export async function readChangedUs(database: Database, name: string, partitionKey: string | null): Promise<number> {
-  const [row] = await database.query<{ us: number }>(
-    `select ${fn}.us_of(greatest(
+  return selectValue(
+    database,
+    `${fn}.us_of(greatest(
               (select r.updated_at from sluice.rate_limits r where r.name = $1),
               (select max(o.updated_at) from sluice.accounts o
-                where o.partition_key = $2 and o.limits is not null and o.limits ? ${fn}.parent_limit($1))))::float8 as us`,
+                where o.partition_key = $2 and o.limits is not null and o.limits ? ${fn}.parent_limit($1))))::float8`,
     [name, partitionKey],
   );
-  return row!.us;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The entries of a tenant's feed (sql/jobs/results.sql). */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import type { FeedPoint } from './cursor.ts';
 
 export interface FeedFilter {
@@ -44,12 +44,12 @@ export async function readPiece(
   after: number | null,
   max: number,
 ): Promise<FeedPiece> {
-  const [row] = await database.query<{ piece: FeedPiece }>(
-    `select ${fn}.read_results($1, $2, $3, $4, $5) as piece`,
+  return selectValue(
+    database,
+    `${fn}.read_results($1, $2, $3, $4, $5)`,
     [tenant, after, upstream ?? null, queue ?? null, max],
     'read-results',
   );
-  return row!.piece;
 }
 
 export type TenantPoint = FeedPoint & Pick<FeedFilter, 'tenant'>;

@@ -10,7 +10,7 @@
 
 import { and, gt, lt } from 'drizzle-orm';
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
+import { fn, selectValue } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { workers } from '../../db/schema.ts';
 import { forgetDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
@@ -71,8 +71,9 @@ export async function* retentionRound(
     for await (const erased of eraseByAge(database, eraseAfterDays)) yield { ...nothing, erased };
   }
   // Results go before their jobs. Without readers, only this step gives them their positions.
-  while (await call<boolean>(database, 'number_results($1)', [max])) yield ofResults;
-  while ((await call<number>(database, 'delete_results($1, $2)', [before!.rows, max])) > 0) yield ofResults;
+  while (await selectValue<boolean>(database, `${fn}.number_results($1)`, [max])) yield ofResults;
+  while ((await selectValue<number>(database, `${fn}.delete_results($1, $2)`, [before!.rows, max])) > 0)
+    yield ofResults;
   for (const batch of await leftBehind(database, max)) yield* deleteItems(database, [batch], before!, max);
   for await (const batches of oldBatches(database, before!.rows, max, false)) {
     const retired = new Set(yield* retire(database, batches, before!.rows, max));
@@ -87,10 +88,11 @@ export async function* retentionRound(
     yield* expireKeys(database, batches, before!.keys, max);
   }
   for (let keys = max; keys === max;) {
-    keys = await call<number>(database, 'expire_receipts($1, $2)', [before!.keys, max]);
+    keys = await selectValue<number>(database, `${fn}.expire_receipts($1, $2)`, [before!.keys, max]);
     yield { ...nothing, keys };
   }
-  while ((await call<number>(database, 'delete_tickets($1, $2)', [before!.rows, max])) > max / 2) yield nothing;
+  while ((await selectValue<number>(database, `${fn}.delete_tickets($1, $2)`, [before!.rows, max])) > max / 2)
+    yield nothing;
   while ((await forgetDeletedAccounts(database, max)) === max) yield nothing;
 }
 
@@ -145,7 +147,7 @@ async function* retire(
   for (const piece of all) {
     const isLast = piece === all.at(-1);
     const step = isLast ? 'retire_batches' : 'ended_batches';
-    ids = await call<string[]>(database, `${step}($1, $2, $3, $4)`, [ids, ...piece, before]);
+    ids = await selectValue<string[]>(database, `${fn}.${step}($1, $2, $3, $4)`, [ids, ...piece, before]);
     yield { ...nothing, batches: isLast ? ids.length : 0 };
   }
   return ids;
@@ -156,7 +158,7 @@ async function* deleteItems(database: Database, batches: readonly Batch[], befor
   if (batches.length === 0) return;
   const ids = idsOf(batches);
   for (const [from, to] of pieces(batches, max)) {
-    const jobs = await call<number>(database, 'delete_items($1, $2, $3, $4, $5)', [
+    const jobs = await selectValue<number>(database, `${fn}.delete_items($1, $2, $3, $4, $5)`, [
       ids,
       from,
       to,
@@ -178,12 +180,7 @@ async function* expireKeys(database: Database, batches: readonly Batch[], before
     yield { ...nothing, keys: expired!.forgotten };
   }
   // The next round skips these batches.
-  await call(database, 'mark_keys_gone($1)', [[...withoutKeys]]);
-}
-
-async function call<T>(database: Database, text: string, values: readonly unknown[]): Promise<T> {
-  const [row] = await database.query<{ result: T }>(`select ${fn}.${text} as result`, values);
-  return row!.result;
+  await selectValue(database, `${fn}.mark_keys_gone($1)`, [[...withoutKeys]]);
 }
 
 /** Ranges of indexes. Together, they include all items of these batches. */

@@ -7,7 +7,7 @@
  * use an account, and wake its jobs after the change. The statements are in sql/actions/change-account.sql.
  */
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { AccountRef } from '../../decisions/credentials/vault.ts';
 import { isSameAddress, normalAddress } from '../../model/definitions/definitions.ts';
@@ -21,11 +21,7 @@ export async function hasUnfinishedJobs(
   client: TransactionClient,
   { upstream, partitionKey }: AccountRef,
 ): Promise<boolean> {
-  const [row] = await client.query<{ used: boolean }>(`select ${fn}.account_has_jobs($1, $2) as used`, [
-    upstream,
-    partitionKey,
-  ]);
-  return row!.used;
+  return selectValue(client, `${fn}.account_has_jobs($1, $2)`, [upstream, partitionKey]);
 }
 
 /**
@@ -70,11 +66,7 @@ export async function moveAccount(
  * milliseconds calls may still start with the account's old values.
  */
 export async function publishAccount(database: Database, { upstream, partitionKey }: AccountRef): Promise<number> {
-  const [row] = await database.query<{ ms: number }>(`select ${fn}.publish_account($1, $2) as ms`, [
-    upstream,
-    partitionKey,
-  ]);
-  return row!.ms;
+  return selectValue(database, `${fn}.publish_account($1, $2)`, [upstream, partitionKey]);
 }
 
 /**
@@ -90,10 +82,5 @@ export async function isUsedByOthers(
 ): Promise<boolean> {
   // In a statement of its own, so that the next one sees the account of the transaction that had the lock.
   await client.query(`select ${fn}.lock_account_key($1)`, [partitionKey]);
-  const [row] = await client.query<{ used: boolean }>(`select ${fn}.is_key_of_others($1, $2, $3) as used`, [
-    upstream,
-    partitionKey,
-    tenant,
-  ]);
-  return row!.used;
+  return selectValue(client, `${fn}.is_key_of_others($1, $2, $3)`, [upstream, partitionKey, tenant]);
 }

@@ -7,7 +7,7 @@
  * spends no quota (sql/claim/next-calls.sql).
  */
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { Written } from '../../model/definitions/written-by.ts';
 import type { ClaimMemory, StoredUpstream } from './claim-jobs.ts';
 
@@ -46,6 +46,5 @@ export async function reserveNextCalls(database: Database, ask: NextCallsRequest
 
 /** The upstreams among these that may have a ready job. */
 export async function findUpstreamsWithJobs(database: Database, upstreams: readonly string[]): Promise<string[]> {
-  const [row] = await database.query<{ names: string[] }>(`select ${fn}.upstreams_with_jobs($1) as names`, [upstreams]);
-  return row!.names;
+  return selectValue(database, `${fn}.upstreams_with_jobs($1)`, [upstreams]);
 }

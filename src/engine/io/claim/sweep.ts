@@ -12,7 +12,7 @@
 import { and, eq, gt, inArray, isNotNull, lt, max, notExists, sql } from 'drizzle-orm';
 import { NIL as beforeAll } from 'uuid';
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { anyOf, inSeconds, orm } from '../../../db/orm.ts';
 import {
   lanes,
@@ -181,11 +181,11 @@ export async function sweepStalls(database: Database, cursor: SweepCursor, maxRo
       .from(lanes);
     cursor.stalls.lastLane = newest!.id ?? 0;
   }
-  const [row] = await database.query<{ swept: { stalls: number; lane: number; group: number } }>(
-    `select ${fn}.sweep_stalls($1, $2, $3) as swept`,
+  const { stalls, lane, group } = await selectValue<{ stalls: number; lane: number; group: number }>(
+    database,
+    `${fn}.sweep_stalls($1, $2, $3)`,
     [cursor.stalls.lane, cursor.stalls.group, maxRows],
   );
-  const { stalls, lane, group } = row!.swept;
   const { lastLane } = cursor.stalls;
   // New lanes can appear faster than this walk moves. It would then never return to the old lanes.
   cursor.stalls = { lane: lane < lastLane ? lane : 0, group, lastLane };

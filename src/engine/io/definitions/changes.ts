@@ -8,7 +8,7 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 
 /** Changes of definitions take place one at a time. Only changes wait for this lock. */
@@ -32,11 +32,7 @@ export interface Reach {
  * the upstreams at which claims may still use the old definitions.
  */
 export async function publishChange(client: TransactionClient, reach: Reach): Promise<string[]> {
-  const [row] = await client.query<{ upstreams: string[] }>(`select ${fn}.publish_change($1, $2) as upstreams`, [
-    reach.upstreams,
-    reach.queues,
-  ]);
-  return row!.upstreams;
+  return selectValue(client, `${fn}.publish_change($1, $2)`, [reach.upstreams, reach.queues]);
 }
 
 /**
@@ -46,9 +42,7 @@ export async function publishChange(client: TransactionClient, reach: Reach): Pr
  * @param upstreams the result of `publishChange`
  */
 export async function outlastClaims(database: Database, reach: Reach, upstreams: readonly string[]): Promise<number> {
-  const [row] = await database.query<{ permit_ms: number }>(`select ${fn}.outlast_claims($1) as permit_ms`, [
-    upstreams,
-  ]);
+  const permitMs = await selectValue<number>(database, `${fn}.outlast_claims($1)`, [upstreams]);
   if (upstreams.length > 0) await database.query(`select ${fn}.wake_changed($1, $2)`, [reach.upstreams, reach.queues]);
-  return row!.permit_ms;
+  return permitMs;
 }

@@ -8,7 +8,7 @@
  */
 
 import type { Database, Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import {
   inTransaction,
   type PipelinedClient,
@@ -50,12 +50,13 @@ export async function findLaneGroups(
   { locks = true } = {},
 ): Promise<LaneGroup[]> {
   if (keys.length === 0) return [];
-  const [row] = await client.query<{ groups: object[] }>(
-    `select ${fn}.find_lane_groups($1, $2, $3) as groups`,
+  const groups = await selectValue<object[]>(
+    client,
+    `${fn}.find_lane_groups($1, $2, $3)`,
     [...namesOfGroups(keys), locks],
     'find-lane-groups',
   );
-  return readLaneGroups(keys, row!.groups);
+  return readLaneGroups(keys, groups);
 }
 
 /** The first two arguments of `fn.find_lane_groups`. */

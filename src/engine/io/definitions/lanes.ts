@@ -5,7 +5,7 @@
  * need two lanes. The statement asks for each lane once, and `idsOf` turns its two ids into one id for each job.
  */
 import { column } from '../../../db/column.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 
 /** A lane of one tenant. */
@@ -26,12 +26,13 @@ export async function lockOrMakeLanes(
 ): Promise<Array<number | null>> {
   const { values, idsOf } = askForLanes(lanes);
   if (lanes.every((lane) => lane === null)) return idsOf([]);
-  const [row] = await client.query<{ ids: number[] }>(
-    `select to_json(${fn}.lock_or_make_lanes($1, $2::int[], $3::text[])) as ids`,
+  const ids = await selectValue<number[]>(
+    client,
+    `to_json(${fn}.lock_or_make_lanes($1, $2::int[], $3::text[]))`,
     [tenant, ...values],
     'hold-lanes',
   );
-  return idsOf(row!.ids);
+  return idsOf(ids);
 }
 
 export interface LanesRequest {

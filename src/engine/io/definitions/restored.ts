@@ -5,7 +5,7 @@
  * Workers therefore get no job until an operator resumes, and says whether such calls may exist.
  */
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 
 const jobsPerStep = 1_000;
 /** The tables of the unfinished jobs, in the order in which jobs move while calls are paused. */
@@ -22,8 +22,7 @@ const unfinishedJobs = [
  * @param byHand an operator says that the database was restored
  */
 export async function noticeRestore(database: Database, byHand: boolean): Promise<boolean> {
-  const [row] = await database.query<{ paused: boolean }>(`select ${fn}.notice_restore($1) as paused`, [byHand]);
-  return row!.paused;
+  return selectValue(database, `${fn}.notice_restore($1)`, [byHand]);
 }
 
 /** The upstream of each job that a resume could apply twice. It stops once it has found `max`. */

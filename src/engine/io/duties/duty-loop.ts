@@ -11,7 +11,7 @@
  * by side, so a slow one delays no other. All replicas may run the same duty.
  */
 import type { Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { Clock } from '../../../system/clock.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { WakeSignal } from '../../../system/wake-signal.ts';
@@ -246,7 +246,5 @@ function dueInMs(agenda: Agenda, occasion: Occasion | undefined): number {
  * @param commits the statement writes to the WAL, so it waits for that standby as any write does
  */
 export async function readAgenda(database: Queryable, commits: boolean): Promise<Agenda> {
-  const text = `select ${fn}.check_duties($1, $2) as agenda`;
-  const [row] = await database.query<{ agenda: Agenda }>(text, [fn, commits], 'check-duties');
-  return row!.agenda;
+  return selectValue(database, `${fn}.check_duties($1, $2)`, [fn, commits], 'check-duties');
 }

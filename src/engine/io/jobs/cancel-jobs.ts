@@ -11,7 +11,7 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import { lockOrdersOf } from './ordering-keys.ts';
 import { inDecision } from './person-decision.ts';
@@ -54,10 +54,7 @@ export async function cancelUnfinished(database: Database, jobIds: readonly stri
     const now = await cancelJobs(database, left);
     cancelled.push(...now);
     if (now.length === left.length) break;
-    const [row] = await database.query<{ missed: string[] }>(`select ${fn}.cancel_after_calls($1::uuid[]) as missed`, [
-      left,
-    ]);
-    left = row!.missed;
+    left = await selectValue<string[]>(database, `${fn}.cancel_after_calls($1::uuid[])`, [left]);
   }
   return cancelled;
 }
@@ -89,10 +86,5 @@ export async function cancelInBatch(database: Database, jobIds: readonly string[
 
 async function cancelWaiting(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {
   await lockOrdersOf(client, jobIds);
-  const [row] = await client.query<{ cancelled: string[] }>(
-    `select ${fn}.cancel_jobs($1::uuid[], ${fn}.at_us(${fn}.clock_us())) as cancelled`,
-    [jobIds],
-    'cancel-jobs',
-  );
-  return row!.cancelled;
+  return selectValue(client, `${fn}.cancel_jobs($1::uuid[], ${fn}.at_us(${fn}.clock_us()))`, [jobIds], 'cancel-jobs');
 }

@@ -8,7 +8,7 @@
  * value, the last address stays.
  */
 import type { Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { blot } from '../../decisions/credentials/redact-secrets.ts';
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
 import { newOperation } from '../../decisions/operations/accept.ts';
@@ -63,11 +63,11 @@ export async function findLostOperations(
   database: Queryable,
   jobIds: readonly string[],
 ): Promise<Map<string, NewOperation>> {
-  const [row] = await database.query<{ ids: string[] }>(`select ${fn}.without_address($1::uuid[]) as ids`, [jobIds]);
+  const ids = await selectValue<string[]>(database, `${fn}.without_address($1::uuid[])`, [jobIds]);
   const found = new Map<string, NewOperation>();
   const upstreams = new Map<string, Upstream | undefined>();
   // One at a time, because each body can have megabytes.
-  for (const jobId of row!.ids) {
+  for (const jobId of ids) {
     const acceptance = await readAcceptance(database, jobId);
     if (acceptance === undefined) continue;
     const { upstream: name, pack } = acceptance;

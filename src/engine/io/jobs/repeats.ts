@@ -7,7 +7,7 @@
  * jobs behind them.
  */
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import {
   allowsRepeat,
   type EarlierCalls,
@@ -119,10 +119,7 @@ function selectEarlierCalls(calls: string, condition: string): Statement {
  * Only these two can be in doubt without a later job having had an effect.
  */
 export async function findLastDoubts(database: Database, jobIds: readonly string[]): Promise<string[]> {
-  const [row] = await database.query<{ ids: string[] }>(`select ${fn}.last_doubts_of(${fn}.orders_of($1)) as ids`, [
-    jobIds,
-  ]);
-  return row!.ids;
+  return selectValue(database, `${fn}.last_doubts_of(${fn}.orders_of($1))`, [jobIds]);
 }
 
 /** Picks the jobs that come after one of `earlier` in their ordering key. */

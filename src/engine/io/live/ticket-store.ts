@@ -6,7 +6,7 @@
  * ended. `readProspects` reads why tickets cannot start yet: for example, a rate limit that is full for another 20 s.
  */
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { Obstacles } from '../reports/read-obstacles.ts';
 import type { LiveCall } from './ticket.ts';
 
@@ -30,12 +30,12 @@ export async function postTickets(
   { added, renewed, withdrawn }: TicketChanges,
   validMs: number,
 ): Promise<string[]> {
-  const [row] = await database.query<{ lost: string[] }>(
-    `select to_json(${fn}.post_tickets($1::jsonb, $2::uuid[], $3::uuid[], $4::int)) as lost`,
+  return selectValue(
+    database,
+    `to_json(${fn}.post_tickets($1::jsonb, $2::uuid[], $3::uuid[], $4::int))`,
     [JSON.stringify(added), renewed, withdrawn, validMs],
     'post-tickets',
   );
-  return row!.lost;
 }
 
 /** What keeps a ticket from starting. */

@@ -8,7 +8,7 @@
 
 import { v7 as newId } from 'uuid';
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { asAscii, untranslatableCharacter } from '../../../system/storable-text.ts';
 import type { Failure, Lifetime } from '../../decisions/outcome/accounts/token-response.ts';
@@ -62,12 +62,12 @@ export interface Room {
 }
 
 export async function leaseTokens(database: Database, { max, ofOneUpstream, busy }: Room): Promise<TokenLeases> {
-  const [row] = await database.query<{ result: TokenLeases }>(
-    `select ${fn}.lease_tokens($1::uuid, $2::int, $3::int, $4::jsonb) as result`,
+  return selectValue(
+    database,
+    `${fn}.lease_tokens($1::uuid, $2::int, $3::int, $4::jsonb)`,
     [newId(), max, ofOneUpstream, JSON.stringify(busy)],
     'lease-tokens',
   );
-  return row!.result;
 }
 
 /** May be repeated after an error. */

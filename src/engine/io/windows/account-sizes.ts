@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { WindowName } from './steer-rate-windows.ts';
 
 /** Replaces these fields of a limit's rule for one window. */
@@ -47,9 +47,5 @@ export async function outlastSizes(
   partitionKey: string,
 ): Promise<number> {
   if (limits.length === 0) return 0;
-  const [row] = await database.query<{ ms: number }>(`select ${fn}.outlast_sizes($1::text[], $2::text) as ms`, [
-    limits,
-    partitionKey,
-  ]);
-  return row!.ms;
+  return selectValue(database, `${fn}.outlast_sizes($1::text[], $2::text)`, [limits, partitionKey]);
 }

@@ -2,7 +2,7 @@
 
 import type { z } from 'zod';
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState, Verdict } from '../../../engine/model/jobs/job.ts';
 import type { batchItemSchema } from '../schemas.ts';
@@ -39,12 +39,12 @@ export async function findUnsuccessfulJobs(
 ): Promise<string[] | null> {
   const isIndexed = state === null ? failed : state === 'cancelled' || failedStates.includes(state);
   if (!isIndexed) return null;
-  const [row] = await database.query<{ ids: string[] | null }>(
-    `select ${fn}.unsuccessful_jobs($1, $2, $3) as ids`,
+  return selectValue(
+    database,
+    `${fn}.unsuccessful_jobs($1, $2, $3)`,
     [batchId, state === null ? failedStates : [state], Math.min(items, maxUnsuccessful)],
     'unsuccessful-jobs',
   );
-  return row!.ids;
 }
 
 /** At most `limit` items of a batch, in order. */

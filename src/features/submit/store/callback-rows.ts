@@ -2,7 +2,7 @@
 
 import { and, eq, sql } from 'drizzle-orm';
 import type { Database, Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { orm } from '../../../db/orm.ts';
 import { actionCallbacks, batchEnds } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
@@ -44,9 +44,7 @@ export function insertCallbacks(client: TransactionClient, batches: readonly Bat
 
 /** Checks the batches that have changed. Returns whether more are left. */
 export async function checkBatchEnds(database: Queryable, maxBatches: number, maxItems: number): Promise<boolean> {
-  const text = `select ${fn}.check_batch_ends($1, $2) as "hasMore"`;
-  const [row] = await database.query<{ hasMore: boolean }>(text, [maxBatches, maxItems], 'check-batch-ends');
-  return row!.hasMore;
+  return selectValue(database, `${fn}.check_batch_ends($1, $2)`, [maxBatches, maxItems], 'check-batch-ends');
 }
 
 /** Batches in which a check has found nothing to wait for, by id. Other workers do not get them for some seconds. */

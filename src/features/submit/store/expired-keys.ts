@@ -1,6 +1,6 @@
 /** Finds accepted items whose key has expired while its job is still kept. A sample is enough for one warning. */
 import type { Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
 
 /** Each key costs one probe of an index. */
@@ -38,9 +38,9 @@ export async function markExpiredKeys<T extends ItemVerdict>(
 ): Promise<T[]> {
   const sample = sampleAccepted(verdicts);
   if (sample.length === 0) return verdicts;
-  const [row] = await client.query<{ keys: string[] }>(
-    `select ${fn}.keys_of_kept_jobs($1, $2::text[], $3::uuid[]) as keys`,
-    [tenant, ...toSampleValues(sample)],
-  );
-  return withExpiredKeys(verdicts, row!.keys);
+  const keys = await selectValue<string[]>(client, `${fn}.keys_of_kept_jobs($1, $2::text[], $3::uuid[])`, [
+    tenant,
+    ...toSampleValues(sample),
+  ]);
+  return withExpiredKeys(verdicts, keys);
 }

@@ -6,7 +6,7 @@
  */
 
 import type { Queryable } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { inDoubtOfRows, jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
@@ -145,10 +145,11 @@ export async function replaceJobs(
     jobOf.set(key, jobId);
   });
   const lanes = new Set(laneIds.filter((id) => id !== null));
-  const [row] = await client.query<{ held: string[] }>(
-    `select ${fn}.replace_jobs($1::uuid[], $2::uuid[], $3::bigint[]) as held`,
+  const held = await selectValue<string[]>(
+    client,
+    `${fn}.replace_jobs($1::uuid[], $2::uuid[], $3::bigint[])`,
     [pairs.map(([earlier]) => earlier), pairs.map(([, by]) => by), [...lanes]],
     'replace-jobs',
   );
-  return new Set(row!.held);
+  return new Set(held);
 }

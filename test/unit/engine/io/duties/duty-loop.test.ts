@@ -10,7 +10,7 @@ function setup(t: Test, ...duties: Array<Partial<Duty>>) {
   const asked: Array<{ atMs: number; commits: unknown }> = [];
   const query = async (_text: string, values: readonly unknown[] = []) => {
     asked.push({ atMs: clock.monotonicMs(), commits: values[1] });
-    return [{ agenda: await world.agenda() }] as never[];
+    return [{ value: await world.agenda() }] as never[];
   };
   const loop = new DutyLoop({ database: { query }, clock, logger: testLogger() });
   const runs = duties.map((): number[] => []);
@@ -98,7 +98,7 @@ t.test('a run that fails after the stop is no warning, because the stop closes t
   const clock = new SteppedClock();
   const logger = testLogger();
   const warnings = t.capture(logger, 'warn');
-  const query = async () => [{ agenda: { mark: 0, snapshot: 0 } }] as never[];
+  const query = async () => [{ value: { mark: 0, snapshot: 0 } }] as never[];
   const stopping = new AbortController();
   const run = async () => {
     stopping.abort();

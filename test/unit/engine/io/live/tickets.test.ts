@@ -18,7 +18,7 @@ async function waitInVain(renew: () => Promise<unknown>): Promise<string> {
     if (name !== 'post-tickets') return [];
     posts += 1;
     if (posts > 1) await renew();
-    return [{ lost: [] }];
+    return [{ value: [] }];
   };
   const tickets = new Tickets({
     database: { query } as unknown as Database,

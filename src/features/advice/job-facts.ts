@@ -12,7 +12,6 @@ export interface JobFacts {
   readonly key: string;
   readonly method: string;
   readonly upstream: string;
-  readonly queue: string;
   readonly isFifo?: boolean;
   readonly state: JobState;
   readonly reason: string | null;

@@ -81,7 +81,7 @@ const factsText = `
          case when done.reason = 'throttled_too_long' then ${fn}.throttled_alone_since(job.id) end
            is not null as "isThrottledAlone",
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
-         job.fresh_keys > 0 as "hadFreshKey", job.retried_at is not null as "wasRetried", job.tenant, job.upstream, job.queue,
+         job.fresh_keys > 0 as "hadFreshKey", job.retried_at is not null as "wasRetried", job.tenant, job.upstream,
          api.name is not null and queue.name is not null as "isDefined",
          api.definition ->> 'idempotency_header' as "idempotencyHeader",
          api.definition ? 'lookups' and not ${fn}.is_left_undecided(job.id, api.lookups_changed_at) as "mayLookUp",

@@ -128,22 +128,6 @@ export class Upstream {
     this.#gate(gate).abort();
   }
 
-  maxStartsInAny(lengthMs: number): number {
-    return this.log.maxStartsInAny(lengthMs);
-  }
-
-  effects(key: string): number {
-    return this.log.effects(key);
-  }
-
-  doubles() {
-    return this.log.doubles();
-  }
-
-  summary() {
-    return this.log.summary();
-  }
-
   /** Resolves as soon as the log fulfils the condition; rejects with the log's summary after `timeoutMs`. */
   async waitFor(condition: (log: RequestLog) => boolean, timeoutMs = 20_000): Promise<void> {
     if (condition(this.log)) return;
@@ -155,7 +139,7 @@ export class Upstream {
     await this.#clock.sleep(timeoutMs, reached.signal);
     this.#watchers.delete(watch);
     if (reached.signal.aborted) return;
-    throw new Error(`the upstream's log did not get there in ${timeoutMs} ms: ${JSON.stringify(this.summary())}`);
+    throw new Error(`the upstream's log did not get there in ${timeoutMs} ms: ${JSON.stringify(this.log.summary())}`);
   }
 
   /** Cuts every connection and stops listening. Calls that wait stay `pending` in the log. */

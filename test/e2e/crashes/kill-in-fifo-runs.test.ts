@@ -51,7 +51,7 @@ async function judge({ api, calls, client, items, cancelled, confirmed }: Lane, 
   return {
     overtaking: pairs.filter(([before, call]) => numberOf(call) < numberOf(before)).length,
     overlapping: pairs.filter(([before, call]) => call.arrivedMs < (before.answeredMs ?? Infinity)).length,
-    overQuota: Math.max(0, api.maxStartsInAny(3_600_000) - limit),
+    overQuota: Math.max(0, api.log.maxStartsInAny(3_600_000) - limit),
     doubled: effects.length - new Set(effects.map(numberOf)).size,
     lost,
   };

@@ -27,7 +27,7 @@ t.test("after the gateway's 504, a repeat gets a 409 until the first call has en
   t.strictSame([await post('a'), await post('a'), await post('b'), await post('a')], ['504', '409', '200', '409']);
   api.release('slow');
   t.equal(await post('a'), '200 replayed');
-  t.equal(api.effects('a'), 1);
+  t.equal(api.log.effects('a'), 1);
 });
 
 t.test('without the option or without a key, a running call causes no 409', async (t) => {
@@ -42,7 +42,7 @@ for (const status of [429, 500]) {
     const rules = [{ times: 1, answer: { status } }];
     const { api, post, time } = await setup(t, { rules, keys: { storesErrors: true, ttlMs: 1000 } });
     t.strictSame([await post('a'), await post('a'), await post('b')], [`${status}`, `${status} replayed`, '200']);
-    t.equal(api.effects('a'), 0);
+    t.equal(api.log.effects('a'), 0);
     time.nowMs = 1000;
     t.equal(await post('a'), '200');
   });

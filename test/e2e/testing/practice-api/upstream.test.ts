@@ -36,7 +36,7 @@ t.test('a repeated key gets the result of its first effect, without a second eff
   const again = await call(`${upstream.url}/pay`, 'k1', { jobId: 'j1', attempt: 2 });
   t.same([first.status, again.status], [200, 200]);
   t.equal(again.body, first.body);
-  t.equal(upstream.effects('k1'), 1);
+  t.equal(upstream.log.effects('k1'), 1);
   t.match(
     upstream.log.requests,
     strictly([
@@ -53,21 +53,21 @@ t.test('a repeated key gets the result of its first effect, without a second eff
       { number: 2, attempt: 2, outcome: 'replayed', status: 200 },
     ]),
   );
-  t.same(upstream.doubles(), []);
+  t.same(upstream.log.doubles(), []);
 });
 
 t.test('an API without a header for keys does everything twice, and the log says so by the job', async (t) => {
   const upstream = await useUpstream(t, { idempotencyHeader: null });
   await call(upstream.url, 'k1', { jobId: 'j1' });
   await call(upstream.url, 'k1', { jobId: 'j1' });
-  t.same(upstream.doubles(), [{ by: 'job', id: 'j1', effects: 2 }]);
+  t.same(upstream.log.doubles(), [{ by: 'job', id: 'j1', effects: 2 }]);
 });
 
 t.test('one job under two keys is a double by the job', async (t) => {
   const upstream = await useUpstream(t);
   await call(upstream.url, 'k1', { jobId: 'j1' });
   await call(upstream.url, 'k2', { jobId: 'j1' });
-  t.same(upstream.doubles(), [{ by: 'job', id: 'j1', effects: 2 }]);
+  t.same(upstream.log.doubles(), [{ by: 'job', id: 'j1', effects: 2 }]);
 });
 
 t.test('a failure and a throttle before the effect store nothing', async (t) => {
@@ -92,7 +92,7 @@ t.test('a status that is no success can be an effect, and is replayed as it was'
   });
   await call(upstream.url, 'k1');
   t.match(await call(upstream.url, 'k1'), strictly({ status: 500, body: 'stored error' }));
-  t.equal(upstream.effects('k1'), 1);
+  t.equal(upstream.log.effects('k1'), 1);
 });
 
 t.test('an effect whose answer was cut off stays stored; a reset before it leaves nothing', async (t) => {
@@ -110,7 +110,7 @@ t.test('an effect whose answer was cut off stays stored; a reset before it leave
   );
   t.equal((await call(upstream.url, 'after')).status, 200);
   t.equal((await call(upstream.url, 'before')).status, 200);
-  t.match(upstream.summary(), strictly({ effects: 3, replayed: 1, reset: 1, doubles: 0 }));
+  t.match(upstream.log.summary(), strictly({ effects: 3, replayed: 1, reset: 1, doubles: 0 }));
 });
 
 t.test('header lines go out as they are written, also a name that comes twice', async (t) => {
@@ -174,7 +174,7 @@ t.test('the quota refuses what is over it, with the time until there is room, an
   t.same(statuses, [200, 200, 429, 429]);
   const [first, , refused] = upstream.log.requests;
   t.equal(refused!.retryAfterSeconds, 60 - Math.floor((refused!.arrivedMs - first!.arrivedMs) / 1000));
-  t.match(upstream.summary(), strictly({ effects: 2, overQuota: 2 }));
+  t.match(upstream.log.summary(), strictly({ effects: 2, overQuota: 2 }));
 });
 
 t.test('the same seed gives every call the same fate, whatever the order of arrival', async (t) => {
@@ -202,7 +202,7 @@ t.test('slow and cut calls take effect', async (t) => {
   t.equal((await call(slow.url, 'k1')).status, 200);
   const cut = await useUpstream(t, { faults: { cut: 1 } });
   await t.rejects(call(cut.url, 'k1'));
-  t.equal(cut.effects('k1'), 1);
+  t.equal(cut.log.effects('k1'), 1);
 });
 
 t.test('calls that arrive while the upstream had said "not before" are found in the log', async (t) => {

@@ -46,14 +46,14 @@ t.test('an abandoned call takes effect, and delays the next call', async (t) => 
   caller.abort();
   await send(1);
   t.equal((await finish())[2], '200 at 3000');
-  t.equal(api.summary().effects, 3);
+  t.equal(api.log.summary().effects, 3);
 });
 
 t.test("the gateway's time includes the wait for a worker", async (t) => {
   const { api, send, finish } = await setup(t, { workers: { count: 1 }, gatewayTimeoutMs: 2500 });
   await send(4);
   t.strictSame(await finish(), ['200 at 1000', '200 at 2000', '504 at 2500', '504 at 2500']);
-  t.equal(api.summary().effects, 4);
+  t.equal(api.log.summary().effects, 4);
 });
 
 t.test('a server without a worker is refused', async (t) => {

@@ -83,7 +83,7 @@ t.test(
         verdicts: ['applied'],
       });
       t.equal(calls(upstream), 'POST GET');
-      t.equal(upstream.effects('k1'), 1);
+      t.equal(upstream.log.effects('k1'), 1);
       const question = upstream.log.requests[1]!;
       t.equal(question.path, '/lookup?key=k1');
       t.equal(question.key, null, 'a question does not carry the idempotency header');
@@ -99,7 +99,7 @@ t.test('the call was lost before the effect: the upstream says so, and it is sen
     { state: 'succeeded', reason: null, evidence: 'response', attempts_used: 2, verdicts: ['absent'] },
   ]);
   t.equal(calls(upstream), 'POST GET POST');
-  t.equal(upstream.effects('k1'), 1);
+  t.equal(upstream.log.effects('k1'), 1);
 });
 
 t.test(
@@ -115,7 +115,7 @@ t.test(
     await addJobs(store, 1);
     await startWorker(t, { connectionString: store.connectionString });
     t.match(await ended(store, 1), strictly([{ state: 'succeeded', evidence: 'reconciled' }]));
-    t.equal(upstream.summary().effects, 1);
+    t.equal(upstream.log.summary().effects, 1);
   },
 );
 
@@ -191,7 +191,7 @@ t.test('questions take permits like any other call: the bound holds over both', 
   t.same([startsMs.length, upstream.log.requests.length], [16, 16]);
   const most = fullestInterval(startsMs, 1000).count;
   t.ok(most <= 5, `${most} in the fullest second`);
-  t.same(upstream.doubles(), []);
+  t.same(upstream.log.doubles(), []);
 });
 
 t.test('a worker that dies while it asks: another asks again, and no attempt is spent', async (t) => {

@@ -45,3 +45,16 @@ export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
 export function startsWith(bytes: Uint8Array, signature: string): boolean {
   return [...signature].every((character, at) => bytes[at] === character.charCodeAt(0));
 }
+
+/** Some browsers lack `ReadableStream.from`. */
+export function streamOf<Piece>(pieces: AsyncIterable<Piece>): ReadableStream<Piece> {
+  const iterator = pieces[Symbol.asyncIterator]();
+  return new ReadableStream({
+    async pull(controller) {
+      const { value, done } = await iterator.next();
+      if (done) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: async () => void (await iterator.return?.()),
+  });
+}

@@ -1,5 +1,5 @@
 /** Packs and unpacks gzip with the platform's streams, no faster than the reader takes the result. */
-import { type Bytes, firstBytes, startsWith } from './bytes.ts';
+import { type Bytes, firstBytes, startsWith, streamOf } from './bytes.ts';
 import { FileError } from './file-error.ts';
 import { checkUnpackedSize } from './size-limits.ts';
 
@@ -41,20 +41,12 @@ export function gzip(pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Arra
   return through(sliced(pieces), new CompressionStream('gzip'));
 }
 
-/** Some browsers can neither make a stream from an iterable, nor iterate over a stream. */
+/** Some browsers cannot iterate over a stream. */
 async function* through(
   pieces: AsyncGenerator<Uint8Array<ArrayBuffer>>,
   stream: CompressionStream | DecompressionStream,
 ): AsyncGenerator<Uint8Array> {
-  const source = new ReadableStream<Uint8Array<ArrayBuffer>>({
-    async pull(controller) {
-      const { done, value } = await pieces.next();
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    cancel: async () => void (await pieces.return(undefined)),
-  });
-  const reader = source.pipeThrough<Uint8Array>(stream).getReader();
+  const reader = streamOf(pieces).pipeThrough<Uint8Array>(stream).getReader();
   try {
     for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value;
   } finally {

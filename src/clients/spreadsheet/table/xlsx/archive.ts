@@ -1,6 +1,7 @@
 /** Reads and writes the zip archive of a workbook with zip.js, one part at a time and as a stream. */
+
 import { type FileEntry, Reader, ZipReader, ZipWriter } from '@zip.js/zip.js/lib/zip-core-native.js';
-import { type Bytes, firstBytes } from '../../../../system/text-file/bytes.ts';
+import { type Bytes, firstBytes, streamOf } from '../../../../system/text-file/bytes.ts';
 import { FileError } from '../../../../system/text-file/file-error.ts';
 import { checkUnpackedSize, mebi, tooLong, tooMany } from '../../../../system/text-file/size-limits.ts';
 
@@ -97,18 +98,4 @@ async function* written(write: (to: WritableStream<Uint8Array>) => Promise<unkno
   } finally {
     await reader.cancel().catch(() => {});
   }
-}
-
-function streamOf(pieces: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
-  const iterator = pieces[Symbol.asyncIterator]();
-  return new ReadableStream({
-    async pull(controller) {
-      const { value, done } = await iterator.next();
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    async cancel() {
-      await iterator.return?.();
-    },
-  });
 }

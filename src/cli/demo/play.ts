@@ -4,7 +4,6 @@
  */
 
 import {
-  type Answer,
   type BatchAnswer,
   type BatchInput,
   type BatchItem,
@@ -129,8 +128,7 @@ export async function playPacks(scenario: Scenario, options: PlayOptions): Promi
     `  ${last.status} after ${secondsSince(batchStartedMs)}; with one call for each job, the limit needs ${single}\n`,
   );
 
-  const answers: Answer[] = [];
-  for await (const answer of api.answers(batchId, { signal })) answers.push(answer);
+  const answers = await Array.fromAsync(api.answers(batchId, { signal }));
   const log = await cast.upstream.log();
   const checks = provePacks(items, answers, log, await cast.quotaTerms());
   const passed = checks.every(({ holds }) => holds);
@@ -170,9 +168,7 @@ async function setUp(scenario: Scenario, options: PlayOptions, { behavior, inWor
 }
 
 async function allItems(api: SluiceClient, batch: BatchAnswer, signal: AbortSignal): Promise<BatchItem[]> {
-  const items: BatchItem[] = [];
-  for await (const item of api.batchItems(batch.batch_id, {}, { signal })) items.push(item);
-  return items;
+  return Array.fromAsync(api.batchItems(batch.batch_id, {}, { signal }));
 }
 
 function say(text: string): void {

@@ -36,7 +36,5 @@ export async function* readAll<T>(path: string, query?: Request['query']): Async
 }
 
 export async function namesIn(collection: string): Promise<string[]> {
-  const names: string[] = [];
-  for await (const { name } of readAll<{ name: string }>(collection)) names.push(name);
-  return names;
+  return Array.fromAsync(readAll<{ name: string }>(collection), ({ name }) => name);
 }

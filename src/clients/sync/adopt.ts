@@ -66,8 +66,7 @@ export async function readAdoption(
   const keysById = new Map<string, string>();
   const problems = new Problems();
   try {
-    const entries: AdoptEntry[] = [];
-    for await (const entry of readEntries(file, options.keyColumn, signal)) entries.push(entry);
+    const entries = await Array.fromAsync(readEntries(file, options.keyColumn, signal));
     const mark = digestOf(JSON.stringify([(await statOf(file))?.mtimeMs, entries]));
     const isRepeated = mark === state.adopted;
     const isUnmanaged = ({ key }: AdoptEntry): boolean =>

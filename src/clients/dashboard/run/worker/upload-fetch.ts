@@ -12,9 +12,7 @@ export function fetchWithUploads(onUpload: (share: number) => void): typeof fetc
 }
 
 export async function blobOf(pieces: AsyncIterable<Uint8Array>): Promise<Blob> {
-  const parts: BlobPart[] = [];
-  for await (const piece of pieces) parts.push(piece as Uint8Array<ArrayBuffer>);
-  return new Blob(parts);
+  return new Blob(await Array.fromAsync(pieces as AsyncIterable<Uint8Array<ArrayBuffer>>));
 }
 
 function upload(url: string, init: RequestInit, body: Blob, onUpload: (share: number) => void): Promise<Response> {

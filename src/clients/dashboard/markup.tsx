@@ -1,6 +1,15 @@
 /** Small pieces of markup that several pages share. */
 import type { ComponentChildren } from 'preact';
 
+/** The link from a page to the page above it. */
+export function Crumb({ href, children }: { readonly href: string; readonly children: ComponentChildren }) {
+  return (
+    <p class="crumb">
+      <a href={href}>{children}</a>
+    </p>
+  );
+}
+
 /** One entry of a `<dl class="figures">`. */
 export function Figure({ name, children }: { readonly name: ComponentChildren; readonly children: ComponentChildren }) {
   return (

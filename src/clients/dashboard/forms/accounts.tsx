@@ -1,6 +1,8 @@
 /** The accounts of an upstream: their list, the troubled ones first, with a look-up by key, and the page of a new or a stored account. */
+
 import type { Account as AccountData, ListedAccount } from '../../library/generated/api-types.ts';
 import { List } from '../list.tsx';
+import { Crumb } from '../markup.tsx';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
@@ -160,9 +162,7 @@ export function Account({ upstream, name }: { readonly upstream: string; readonl
   const polled = usePolled<AccountData>(name === '' ? undefined : pathOf(kind.collection, name));
   return (
     <>
-      <p class="crumb">
-        <a href={link('upstreams', upstream)}>{upstream}</a>
-      </p>
+      <Crumb href={link('upstreams', upstream)}>{upstream}</Crumb>
       <h1>{name || 'New account'}</h1>
       {name === '' ? (
         <section>

@@ -1,6 +1,8 @@
 /** The forms of a rate limit: a new one, and a stored one. */
+
 import { useEffect, useState } from 'preact/hooks';
 import type { RateLimit } from '../../library/generated/api-types.ts';
+import { Crumb } from '../markup.tsx';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
 import { namesIn } from '../read-page.ts';
@@ -91,9 +93,7 @@ function kindOf(upstreamNames: readonly string[]): Kind {
 export function NewLimit({ upstream }: { readonly upstream: string | undefined }) {
   return (
     <>
-      <p class="crumb">
-        <a href={link('limits')}>Limits</a>
-      </p>
+      <Crumb href={link('limits')}>Limits</Crumb>
       <h1>New limit</h1>
       <section>
         <Loaded from={useUpstreamNames()}>
@@ -113,9 +113,7 @@ export function EditLimit({ name }: { readonly name: string }) {
   const polled = usePolled<RateLimit>(pathOf(rateLimits, name));
   return (
     <>
-      <p class="crumb">
-        <a href={link('limits', name)}>{name}</a>
-      </p>
+      <Crumb href={link('limits', name)}>{name}</Crumb>
       <h1>Edit {name}</h1>
       <Loaded from={names.data === undefined ? (names as Polled<never>) : polled}>
         {(limit) => {

@@ -1,7 +1,9 @@
 /** New secrets for an API or an account. The rest of the credentials stays, and saving lets the jobs continue. */
+
 import type { ComponentChildren } from 'preact';
 import type { CredentialsState } from '../../library/generated/api-types.ts';
 import { call } from '../api.ts';
+import { Crumb } from '../markup.tsx';
 import { Loaded, said } from '../notice.tsx';
 import { PauseButton } from '../pages/limits.tsx';
 import { usePolled } from '../poll.ts';
@@ -50,9 +52,7 @@ export function Renew({ upstream, account, settings }: RenewProps) {
           settings
         ) : (
           <>
-            <p class="crumb">
-              <a href={link('upstreams', upstream)}>{upstream}</a>
-            </p>
+            <Crumb href={link('upstreams', upstream)}>{upstream}</Crumb>
             <h1>New credentials for {name}</h1>
             <section>
               <p>

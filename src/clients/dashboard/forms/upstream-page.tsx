@@ -1,4 +1,5 @@
 /** The page of one API: its condition and problems, then its past, limits and accounts, or its settings. */
+
 import type {
   ListRateLimitsData,
   RateLimit,
@@ -7,6 +8,7 @@ import type {
 } from '../../library/generated/api-types.ts';
 import { Activity } from '../activity.tsx';
 import { count, duration } from '../format.ts';
+import { Crumb } from '../markup.tsx';
 import { Loaded } from '../notice.tsx';
 import { Level, StoppedAccounts, type WindowGlance } from '../pages/glance.tsx';
 import { PausedBy } from '../pages/limits.tsx';
@@ -42,9 +44,7 @@ export function Upstream({ name, view }: { readonly name: string; readonly view:
     (view === 'troubled' && state === 'open');
   return (
     <>
-      <p class="crumb">
-        <a href={link('upstreams')}>APIs</a>
-      </p>
+      <Crumb href={link('upstreams')}>APIs</Crumb>
       <Loaded from={usePolled<UpstreamData>(pathOf(upstreams, name))}>
         {(upstream) => (
           <>

@@ -2,6 +2,7 @@
 
 import type { Upstream as UpstreamData } from '../../library/generated/api-types.ts';
 import { shownTenant } from '../access.ts';
+import { Crumb } from '../markup.tsx';
 import { link } from '../route.ts';
 import { Grant } from './credentials.tsx';
 import { upstreams } from './definitions.ts';
@@ -120,9 +121,7 @@ const initial = {
 export function NewUpstream() {
   return (
     <>
-      <p class="crumb">
-        <a href={link('upstreams')}>APIs</a>
-      </p>
+      <Crumb href={link('upstreams')}>APIs</Crumb>
       <h1>New API</h1>
       <section>
         <p>

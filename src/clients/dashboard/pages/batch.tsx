@@ -8,7 +8,7 @@ import { Action } from '../action.tsx';
 import { call, download } from '../api.ts';
 import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
-import { Figure } from '../markup.tsx';
+import { Crumb, Figure } from '../markup.tsx';
 import { NameLink } from '../menu.tsx';
 import { Loaded } from '../notice.tsx';
 import { onDemand } from '../on-demand.tsx';
@@ -37,9 +37,7 @@ export function Batch({ id, filter }: { readonly id: string; readonly filter: Re
   if (polled.data !== undefined && isSingleCall(polled.data)) return <OnlyJob path={path} />;
   return (
     <>
-      <p class="crumb">
-        <a href={link('batches')}>Batches</a>
-      </p>
+      <Crumb href={link('batches')}>Batches</Crumb>
       <Loaded from={polled}>
         {(batch) => (
           <>

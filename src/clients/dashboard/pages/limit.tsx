@@ -15,7 +15,7 @@ import { call } from '../api.ts';
 import { Chart } from '../chart.tsx';
 import { count, counted, words } from '../format.ts';
 import { List } from '../list.tsx';
-import { Figure } from '../markup.tsx';
+import { Crumb, Figure } from '../markup.tsx';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
 import { readAll } from '../read-page.ts';
@@ -30,9 +30,7 @@ export function Limit({ name, partitionKey }: { readonly name: string; readonly 
   const paused = <PausedApis names={definition.data?.upstreams ?? []} />;
   return (
     <>
-      <p class="crumb">
-        <a href={link('limits')}>Limits</a>
-      </p>
+      <Crumb href={link('limits')}>Limits</Crumb>
       <Loaded from={usePolled<GetRateWindowData>(path, { partition_key: partitionKey })}>
         {(answer) =>
           'items' in answer ? (

@@ -1,9 +1,11 @@
 /** The problems that the service has found, as cards. The service orders them, and names what cures each. */
+
 import type { Condition, FailureGroups, Overview, OverviewProblem } from '../../library/generated/api-types.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { count, counted } from '../format.ts';
+import { Crumb } from '../markup.tsx';
 import { asksIfWanted, ifStillWanted, NextStep } from '../next-step.tsx';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
@@ -34,9 +36,7 @@ export function AllProblems({ skip }: { readonly skip: number }) {
   );
   return (
     <>
-      <p class="crumb">
-        <a href={link('')}>Overview</a>
-      </p>
+      <Crumb href={link('')}>Overview</Crumb>
       <h1>All problems</h1>
       <Loaded from={usePolled<Overview>('/admin/overview', { problems: pageSize, skip })}>
         {({ problems, more_problems: more, upstreams }) => (

@@ -37,9 +37,9 @@ interface Series {
 }
 
 const allRows: Row[] = [
-  { name: 'at-once', jobs: 400, goals: { previous: 4, peer: 1.1 } },
+  { name: 'at-once', jobs: 400, goals: { previous: 0.9, peer: 1.1 } },
   // Calls of 20 ms cannot fill this window, so the row shows what it costs to keep the count.
-  { name: '20-ms', jobs: 40, delayMs: 20, limit: { limit: 3_000, per: 60 }, goals: { previous: 1.15 } },
+  { name: '20-ms', jobs: 40, delayMs: 20, limit: { limit: 3_000, per: 60 }, goals: { previous: 0.9 } },
 ];
 /** Node compiles its hot code, and PostgreSQL plans its statements, in turns that do not count. */
 const warmUps = 2;

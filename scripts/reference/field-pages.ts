@@ -43,7 +43,6 @@ const upstreamNotes: FieldNotes = {
 
 const rateLimitNotes: FieldNotes = {
   per: { default: 'required unless `limit` is null' },
-  algorithm: { page: 'limits.md' },
   live_reserve: { page: '../guides/live-calls.md' },
   cost_from: { page: 'costs.md' },
   settle_from: { page: 'costs.md' },

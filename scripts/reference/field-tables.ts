@@ -89,7 +89,12 @@ function splitDefault(field: Schema): { meaning: string; statedDefault: string |
   const description = field.description ?? listCases(field).find((each) => each.description)?.description;
   if (description === undefined) throw new Error(`a field has no description: ${JSON.stringify(field)}`);
   const [, before, statedDefault] = /^(.+)\. Default: ([^.]{1,45})$/.exec(description) ?? [];
-  return { meaning: before ?? description, statedDefault };
+  return { meaning: linkPages(before ?? description), statedDefault };
+}
+
+/** A description names a page by its path, because editors and the OpenAPI document show it too. */
+function linkPages(text: string): string {
+  return text.replace(/\bdocs\/(\w+\/([\w-]+\.md)[#\w-]*)/g, '[$2](../$1)');
 }
 
 function describeValues(schema: Schema): string {

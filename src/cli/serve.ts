@@ -36,7 +36,7 @@ Environment:
   SLUICE_LIVE_BODY_MIB       largest request body of a live call, in MiB (32)
   SLUICE_LEASE_SECONDS       how long the jobs of a crashed worker wait before another worker takes them (30)
   SLUICE_SHUTDOWN_SECONDS    how long SIGTERM waits for calls in flight (25)
-  SLUICE_POOL_MAX            the most PostgreSQL connections, not counting one for notifications (10)
+  SLUICE_POOL_MAX            the most PostgreSQL connections for queries; a process can open two more (10)
   SLUICE_RETENTION_DAYS      how long a batch is kept after its last job ended or one of its keys was submitted again (30)
   SLUICE_KEY_RETENTION_DAYS  the same for idempotency keys and receipts (as SLUICE_RETENTION_DAYS, but at least 7)
   SLUICE_ERASE_AFTER_DAYS    erase a job's request and answers this long after it ended or was dismissed; 0: at once (never)

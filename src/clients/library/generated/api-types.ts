@@ -3183,7 +3183,7 @@ export interface RateLimit {
    */
   per?: number;
   /**
-   * How calls are counted. `sliding_window` allows `limit` calls in any interval of one period
+   * How calls are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
    * @default "sliding_window"
    */
   algorithm:
@@ -3309,7 +3309,7 @@ export interface RateLimitDefinitionInput {
    */
   per?: number;
   /**
-   * How calls are counted. `sliding_window` allows `limit` calls in any interval of one period
+   * How calls are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
    * @default "sliding_window"
    */
   algorithm?:
@@ -3425,7 +3425,7 @@ export interface RateLimitPatchInput {
    * @max 2678400
    */
   per?: number | null;
-  /** How calls are counted. `sliding_window` allows `limit` calls in any interval of one period */
+  /** How calls are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms */
   algorithm?:
     | "sliding_window"
     | "fixed_window"

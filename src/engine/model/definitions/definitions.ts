@@ -289,7 +289,7 @@ export const rateLimitSchema = z.strictObject({
   algorithm: z
     .enum(algorithmNames)
     .default('sliding_window')
-    .describe('How calls are counted. `sliding_window` allows `limit` calls in any interval of one period'),
+    .describe('How calls are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms'),
   ...algorithmFields,
   slack_ms: z
     .number()

@@ -29,7 +29,9 @@ export const retryPolicySchema = z.strictObject({
     .max(1_000_000)
     .nullable()
     .default(null)
-    .describe('How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts'),
+    .describe(
+      'How many throttles, such as 429s, a job may get before it fails. null: 100, and then `for_s` begins. It does not end a job that is already failing, or whose throttle is a 503, while `for_s` lasts',
+    ),
   retry_after_cap_s: z
     .number()
     .int()

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import root, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { expectError } from '../../support/log.ts';
 import { encryptionEnv } from '../../support/oauth-accounts.ts';
@@ -13,6 +13,9 @@ import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
 
+// A subtest, because the root test ends at its first pause once it has a teardown.
+root.setTimeout(0);
+const t = await new Promise<Test>((resolve) => root.test('the pictures', resolve));
 expectError(t, /their lanes? stop/);
 
 /** Pictures of the README have to load quickly. */
@@ -37,7 +40,7 @@ const { url, client } = await startService(t, {
 });
 const { page, inspect } = await openBrowser(t, { width: 1440, height: 900 });
 
-for (const name of ['payments', 'books', 'crm', 'mail', 'shop']) {
+for (const name of ['payments', 'billing', 'books', 'crm', 'mail', 'shop']) {
   await client.putUpstream(name, api.url, { accounts: 'optional', timeout_ms: 600_000 });
 }
 await client.putRateLimit('payments', { limit: 300, per: 600, upstreams: ['payments'] });
@@ -60,6 +63,14 @@ await takeAll('calm', 'All is well', orders, {
   search: 'search/orders',
 });
 
+await client.putRateLimit('billing', { limit: 100, per: 60, upstreams: ['billing'] });
+const healthy = await submit('invoices-november', 'billing', { '/invoices': 500 });
+await open(`batches/${healthy.batch_id}`);
+await page.getByText('200 of 500 jobs').waitFor();
+await takeForManual('batch', `batches/${healthy.batch_id}`, 'light');
+await takeForManual('batch-dark', `batches/${healthy.batch_id}`, 'dark');
+await page.emulateMedia({ colorScheme: 'light' });
+
 await putAccount('zenith', '/revoked');
 await submit('stock-sync', 'shop', { '/unknown': 2 });
 await submit('newsletter', 'mail', { '/mails': 800 });
@@ -74,24 +85,13 @@ await takeAll('trouble', /Show all \d+ problems/, invoices, {
   renew: 'upstreams/books?account=zenith&renew',
 });
 
-for (const [name, address, colorScheme, height] of [
-  ['dashboard', '', 'light', 960],
-  ['dashboard-dark', '', 'dark', 960],
-  ['batch', `batches/${invoices.batch_id}`, 'light', 640],
-] as const) {
-  await page.emulateMedia({ colorScheme });
-  await page.setViewportSize({ width: 1280, height });
-  await open(address);
-  const path = `docs/images/${name}.png`;
-  await page.screenshot({ path });
-  execFileSync('pngquant', ['--force', '--ext=.png', '--strip', '--nofs', path]); // cspell:ignore nofs
-  t.ok(statSync(path).size < maxPictureBytes, `${name} is small`);
-}
+await takeForManual('problems', `batches/${invoices.batch_id}`, 'light');
 
 await page.route('**/{admin,v1}/**', (route) => route.abort());
 await take('offline-overview', '');
 await take('offline-apis', 'upstreams');
 api.release('slow');
+t.end();
 
 async function takeAll(mood: string, sign: string | RegExp, batch: typeof orders, more: Record<string, string>) {
   await open('');
@@ -115,6 +115,16 @@ async function takeAll(mood: string, sign: string | RegExp, batch: typeof orders
   })) {
     await take(`${mood}-${name}`, address);
   }
+}
+
+async function takeForManual(name: string, address: string, colorScheme: 'light' | 'dark'): Promise<void> {
+  await page.emulateMedia({ colorScheme });
+  await page.setViewportSize({ width: 1280, height: 640 });
+  await open(address);
+  const path = `docs/images/${name}.png`;
+  await page.screenshot({ path });
+  execFileSync('pngquant', ['--force', '--ext=.png', '--strip', '--nofs', path]); // cspell:ignore nofs
+  t.ok(statSync(path).size < maxPictureBytes, `${name} is small`);
 }
 
 async function take(name: string, address: string): Promise<void> {

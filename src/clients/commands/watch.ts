@@ -14,8 +14,9 @@ Progress goes to stderr, the result to stdout. The result lists the batch's prob
 repeated calls and proposed rules.
 
 Exit codes:
-  ${exitCodes.ok}    every job of the batch succeeded, and none is suspect
-  ${exitCodes.notAll}    the batch ended, but a job failed, is suspect, was cancelled or expired, or Sluice has closed its broken stream
+  ${exitCodes.ok}    every job of the batch succeeded or was superseded, and none is suspect
+  ${exitCodes.notAll}    the batch ended, but a job failed (even if its replacement succeeded), is suspect, was cancelled or expired,
+       or Sluice has closed its broken stream
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service could not be reached or is not ready
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access

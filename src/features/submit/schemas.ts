@@ -74,7 +74,7 @@ export const itemSchema = z.strictObject({
     .record(z.string(), z.string().max(maxFieldLength))
     .optional()
     .describe(
-      'Headers of the call. They replace all headers of `defaults`, so they must have each name of those. ' +
+      'Headers of the call. They are not merged with `defaults.headers`, and the item is rejected if it omits one of those. ' +
         "Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header",
     ),
   body: z

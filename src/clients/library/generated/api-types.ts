@@ -521,7 +521,7 @@ export interface BatchInput {
      * @maxLength 8192
      */
     path?: string;
-    /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+    /** Headers of the call. They are not merged with `defaults.headers`, and the item is rejected if it omits one of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
     headers?: Partial<Record<string, string>>;
     /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
     body?: unknown;
@@ -609,7 +609,7 @@ export interface BatchInput {
      * @maxLength 8192
      */
     path?: string;
-    /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+    /** Headers of the call. They are not merged with `defaults.headers`, and the item is rejected if it omits one of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
     headers?: Partial<Record<string, string>>;
     /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
     body?: unknown;
@@ -3099,7 +3099,7 @@ export interface Queue {
    */
   reserved_slots: number;
   /**
-   * Share of the other slots, compared with the weights of the queues that have work
+   * Its share of the unreserved slots and of a full rate limit, relative to other busy queues
    * @exclusiveMin 0
    * @max 1000
    * @default 1
@@ -3135,7 +3135,7 @@ export interface QueueDefinitionInput {
    */
   reserved_slots?: number;
   /**
-   * Share of the other slots, compared with the weights of the queues that have work
+   * Its share of the unreserved slots and of a full rate limit, relative to other busy queues
    * @exclusiveMin 0
    * @max 1000
    * @default 1
@@ -3156,7 +3156,7 @@ export interface QueuePatchInput {
    */
   reserved_slots?: number | null;
   /**
-   * Share of the other slots, compared with the weights of the queues that have work
+   * Its share of the unreserved slots and of a full rate limit, relative to other busy queues
    * @exclusiveMin 0
    * @max 1000
    */
@@ -4186,7 +4186,7 @@ export interface StreamLineInput {
    * @maxLength 8192
    */
   path?: string;
-  /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+  /** Headers of the call. They are not merged with `defaults.headers`, and the item is rejected if it omits one of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
   headers?: Partial<Record<string, string>>;
   /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
   body?: unknown;
@@ -4432,7 +4432,7 @@ export interface Upstream {
      */
     base_ms: number;
     /**
-     * Longest exponential backoff, in milliseconds
+     * Where the backoff stops doubling, in milliseconds
      * @min 1
      * @max 86400000
      * @default 30000
@@ -4453,7 +4453,7 @@ export interface Upstream {
      */
     retry_after_cap_s: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * For how many seconds after its first failed call a job is retried, even if its attempts are spent. null: a day, but 0 if `max_attempts` is a number, or if each retry could create a duplicate, as under `resend` without an idempotency header. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      * @default null
@@ -4473,7 +4473,7 @@ export interface Upstream {
    */
   success_statuses: number[] | null;
   /**
-   * The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429
+   * Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe
    * @default null
    */
   retry_statuses: number[] | null;
@@ -4914,7 +4914,7 @@ export interface UpstreamDefinitionInput {
      */
     base_ms?: number;
     /**
-     * Longest exponential backoff, in milliseconds
+     * Where the backoff stops doubling, in milliseconds
      * @min 1
      * @max 86400000
      * @default 30000
@@ -4935,7 +4935,7 @@ export interface UpstreamDefinitionInput {
      */
     retry_after_cap_s?: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * For how many seconds after its first failed call a job is retried, even if its attempts are spent. null: a day, but 0 if `max_attempts` is a number, or if each retry could create a duplicate, as under `resend` without an idempotency header. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      * @default null
@@ -4955,7 +4955,7 @@ export interface UpstreamDefinitionInput {
    */
   success_statuses?: number[] | null;
   /**
-   * The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429
+   * Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe
    * @default null
    */
   retry_statuses?: number[] | null;
@@ -5193,7 +5193,7 @@ export interface UpstreamPatchInput {
      */
     base_ms?: number | null;
     /**
-     * Longest exponential backoff, in milliseconds
+     * Where the backoff stops doubling, in milliseconds
      * @min 1
      * @max 86400000
      */
@@ -5211,7 +5211,7 @@ export interface UpstreamPatchInput {
      */
     retry_after_cap_s?: number | null;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * For how many seconds after its first failed call a job is retried, even if its attempts are spent. null: a day, but 0 if `max_attempts` is a number, or if each retry could create a duplicate, as under `resend` without an idempotency header. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      */
@@ -5225,7 +5225,7 @@ export interface UpstreamPatchInput {
   cooldown_s?: number | null;
   /** The statuses of a success; null: any 2xx */
   success_statuses?: number[] | null;
-  /** The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429 */
+  /** Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe */
   retry_statuses?: number[] | null;
   /**
    * Rules that override the usual meaning of a status. The first rule that matches decides

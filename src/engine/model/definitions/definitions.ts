@@ -176,7 +176,7 @@ export const upstreamSchema = z.strictObject({
     .array(status)
     .nullable()
     .default(null)
-    .describe('The statuses to retry; null: 408, 425 and 5xx. Only a rule overrides a 429'),
+    .describe('Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe'),
   rules: rulesSchema
     .default([])
     .describe('Rules that override the usual meaning of a status. The first rule that matches decides'),
@@ -372,7 +372,7 @@ export const queueSchema = z.strictObject({
     .gt(0)
     .max(1000)
     .default(1)
-    .describe('Share of the other slots, compared with the weights of the queues that have work'),
+    .describe('Its share of the unreserved slots and of a full rate limit, relative to other busy queues'),
 });
 
 export type Upstream = z.output<typeof upstreamSchema>;

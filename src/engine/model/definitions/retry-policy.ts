@@ -22,7 +22,7 @@ export const retryPolicySchema = z.strictObject({
     .max(86_400_000)
     .default(500)
     .describe('The longest wait before the first retry, in milliseconds. It doubles with each failure'),
-  cap_ms: z.int().min(1).max(86_400_000).default(30_000).describe('Longest exponential backoff, in milliseconds'),
+  cap_ms: z.int().min(1).max(86_400_000).default(30_000).describe('Where the backoff stops doubling, in milliseconds'),
   max_throttles: z
     .int()
     .min(0)
@@ -46,7 +46,7 @@ export const retryPolicySchema = z.strictObject({
     .nullable()
     .default(null)
     .describe(
-      'A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`',
+      'For how many seconds after its first failed call a job is retried, even if its attempts are spent. null: a day, but 0 if `max_attempts` is a number, or if each retry could create a duplicate, as under `resend` without an idempotency header. It does not apply to an item with its own `max_attempts`',
     ),
 });
 

@@ -22,6 +22,11 @@ begin
   perform from sluice.origin for update;  -- the pause cannot end during this step
   if not fn.is_restored() then return; end if;
   perform fn.share_definitions();
+  -- A job past its deadline expires now, which is in doubt during the pause. A retry of all held jobs must not send it.
+  perform fn.call_off(array(
+    select j.id from fn.risky_repeats(p_jobs) j
+     where j.expires_at <= v_now
+       and not exists (select from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held')), v_now);
   risky := array(select j.id from fn.risky_repeats(p_jobs) j);
   parked := fn.take_parked(array(
     select p.job_id from sluice.parked_jobs p where p.job_id = any (risky) and p.state <> 'held' for update));
@@ -68,11 +73,10 @@ begin
 end $$;
 
 -- Picks the jobs that could have been sent by now, and whose repeat could act twice. The receiver of a callback knows a
--- repeat, and a job that follows an operation only polls. A job past its deadline expires, and is not repeated.
+-- repeat, and a job that follows an operation only polls.
 create function fn.risky_repeats(p_jobs uuid[]) returns setof sluice.jobs language sql stable as $$
   select j.* from unnest(p_jobs) u (id) cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
    where (j.run_at > (select fn.at_us(fn.clock_us()))) is not true and j.operation is null
-     and (j.expires_at <= (select fn.at_us(fn.clock_us()))) is not true
      and not fn.is_callback(j.key_source, j.idempotency_key)
      and (not fn.is_safe_under_new_key(j.id, 'unknown')
           or j.method not in ('POST', 'PATCH') and not j.supersede and not fn.has_repeatable_entry(j.id))  -- a bulk PUT

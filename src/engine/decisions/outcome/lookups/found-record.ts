@@ -63,20 +63,30 @@ export function decideRecord(job: SettledJob, upstream: Upstream, entry: Lookup,
 
 /**
  * After a restore, each waiting job searches, although most were never sent. So a record with the job's reference may
- * come from an earlier upsert or import. This names a member beside the reference that has another value in the record.
+ * come from an earlier upsert or import. This names a member of the job's body that has another value in the record.
  */
 function findDifference({ body }: SettledJob, { key, record_key = key }: Lookup, record: Buffer): string | undefined {
-  const holder = (json: string, pointer: string) => Object(valueAt(parseJson(json), pointer.replace(/\/[^/]*$/, '')));
+  // The body may wrap the record: `/order/number` in the body is `/number` in the record.
+  const holder = (json: string, pointer: string): Record<string, unknown> =>
+    Object(valueAt(parseJson(json), key === record_key ? '' : pointer.replace(/\/[^/]*$/, '')));
   const stored = holder(record.toString(), record_key);
   return Object.entries(holder(body!, key)).find(([name, value]) => differ(value, stored[name]))?.[0];
 }
 
-/** Only plain values count. An API may respell them: 12.5 as "12.50", an address in lower case, or a time in UTC. */
+/** An API may leave a member out, expand an id to an object, or respell a value: 12.5 as "12.50", or a time in UTC. */
 function differ(sent: unknown, stored: unknown): boolean {
-  if (typeof sent === 'object' || typeof stored === 'object' || stored === undefined) return false;
-  const [a, b] = [String(sent).toLowerCase(), String(stored).toLowerCase()];
-  const isTime = /^\d{4}-\d\d-\d\d/.test(a);
-  return a !== b && Number(sent) !== Number(stored) && !(isTime && Date.parse(a) === Date.parse(b));
+  if (stored === undefined) return false;
+  if (Array.isArray(sent) && Array.isArray(stored) && sent.length !== stored.length) return true;
+  if (sent instanceof Object && stored instanceof Object) {
+    return Object.entries(sent).some(([name, value]) => differ(value, Reflect.get(stored, name)));
+  }
+  return !(sent && stored instanceof Object) && toComparable(sent) !== toComparable(stored);
+}
+
+function toComparable(value: unknown): string | number {
+  const text = typeof value === 'string' ? value : JSON.stringify(value).replace(/^(?:null|\[\]|\{\})$/, '');
+  if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(text)) return Number(text);
+  return (/^\d{4}-\d\d-\d\d/.test(text) && Date.parse(text)) || text.toLowerCase();
 }
 
 function lookUpAgain({ lastCall, firstSentAgeMs }: SettledJob, upstream: Upstream): RecordDecision {

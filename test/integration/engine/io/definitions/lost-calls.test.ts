@@ -106,32 +106,44 @@ t.test('a record with other values confirms no call that was only assumed, and a
   t.same(await s.states(), { succeeded: 'a' });
 });
 
-t.test('a record that only spells the values differently confirms an assumed call', async (t) => {
-  const s = await setup(t);
-  const sent = { price: 12.5, email: 'Ada@example.com', due: '2026-03-02T10:00:00+01:00', password: 'x', tags: ['b'] };
-  await s.add(order('a', { body: { ref: 'a', ...sent } }));
-  await s.check();
-  const stored = {
-    id: 7,
-    price: '12.50',
-    email: 'ada@example.com',
-    due: '2026-03-02T09:00:00Z',
-    password: null,
-    tags: [],
-  };
-  await s.repeat(1, () => response(200, { orders: [{ ref: 'a', ...stored }] }));
-  t.same(await s.states(), { succeeded: 'a' });
-});
+for (const [sent, stored, state, key] of [
+  [{ price: 12.5, email: 'Ada@example.com' }, { id: 7, price: '12.50', email: 'ada@example.com' }, 'succeeded'],
+  [{ due: '2026-03-02T10:00:00+01:00', note: '' }, { due: '2026-03-02T09:00:00Z', note: null }, 'succeeded'],
+  [{ customer: 7, password: 'x', lines: [{ n: 1 }] }, { customer: { id: 7 }, lines: [{ id: 2, n: 1 }] }, 'succeeded'],
+  [{ fields: { plan: 'pro' } }, { fields: { plan: 'free' } }, 'held'],
+  [{ plan: 'pro' }, { plan: 'free' }, 'held', '/metadata/ref'],
+  [{ phone: '123' }, { phone: null }, 'held'],
+  [{ phone: null }, { phone: '123' }, 'held'],
+  [{ tags: ['y'] }, { tags: ['x'] }, 'held'],
+  [{ tags: ['x'] }, { tags: ['x', 'y'] }, 'held'],
+  [{ zip: '1234' }, { zip: '01234' }, 'held'],
+] as const) {
+  t.test(
+    `an assumed call with ${JSON.stringify(sent)} is ${state} at a record with ${JSON.stringify(stored)}`,
+    async (t) => {
+      const s = await setup(t, { lookups: [{ ...lookup, key: key ?? '/ref' }] });
+      const reference = { ref: 'a', metadata: { ref: 'a' } };
+      await s.add(order('a', { body: { ...reference, ...sent } }));
+      await s.check();
+      await s.repeat(1, () => response(200, { orders: [{ ...reference, ...stored }] }));
+      t.same(await s.states(), { [state]: 'a' });
+    },
+  );
+}
 
-t.test('a job whose deadline has passed during the pause is not held, so no retry of held jobs sends it', async (t) => {
-  const s = await setup(t, noLookups);
-  await s.add(order('a', { expires_at: new Date(Date.now() + 3_600_000).toISOString() }));
-  await s.restore();
-  await passTime(s, 7_200_000);
-  await s.check();
-  t.equal((await s.retryHeld()).changed, 0);
-  t.same(await s.drain(created), []);
-});
+t.test(
+  'a job whose deadline has passed during the pause expires in doubt, and no retry of held jobs sends it',
+  async (t) => {
+    const s = await setup(t, noLookups);
+    await s.add(order('a', { expires_at: new Date(Date.now() + 3_600_000).toISOString() }));
+    await s.restore();
+    await passTime(s, 7_200_000);
+    await s.check();
+    t.same(await s.drain(created), []);
+    t.equal((await s.retryHeld()).changed, 0);
+    t.match(await s.job('a'), strictly({ state: 'expired', in_doubt: true }));
+  },
+);
 
 t.test('an absence proves nothing until `absent_after_s` have passed since the resume', async (t) => {
   const s = await setup(t);

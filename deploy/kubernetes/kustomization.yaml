@@ -14,7 +14,7 @@ images:
   # Build the image from the Dockerfile, and push it to your registry.
   - name: sluice
     newName: registry.example.com/sluice
-    newTag: 4.0.0
+    newTag: 4.1.0
 configMapGenerator:
   # Environment variables of all processes. A change replaces the pods one by one.
   - name: sluice

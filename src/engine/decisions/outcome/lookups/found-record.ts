@@ -5,7 +5,8 @@
  * So an entry of `lookups` can have `rules`, which read the record as `success`, `fail` or `hold`. If none of its rules
  * matches, the API may still be working, and the job looks again later. By default, it is held after an hour.
  */
-import { parseJson, valueAt } from '../../../../system/json/json-pointer.ts';
+import { exactNumber } from '../../../../system/json/exact-number.ts';
+import { valueAt } from '../../../../system/json/json-pointer.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { Lookup } from '../../../model/definitions/lookup.ts';
 import { pollPauseMs } from '../retry-policy.ts';
@@ -68,9 +69,14 @@ export function decideRecord(job: SettledJob, upstream: Upstream, entry: Lookup,
 function findDifference({ body }: SettledJob, { key, record_key = key }: Lookup, record: Buffer): string | undefined {
   // The body may wrap the record: `/order/number` in the body is `/number` in the record.
   const holder = (json: string, pointer: string): Record<string, unknown> =>
-    Object(valueAt(parseJson(json), key === record_key ? '' : pointer.replace(/\/[^/]*$/, '')));
+    Object(valueAt(JSON.parse(json, keepDigits), key === record_key ? '' : pointer.replace(/\/[^/]*$/, '')));
   const stored = holder(record.toString(), record_key);
   return Object.entries(holder(body!, key)).find(([name, value]) => differ(value, stored[name]))?.[0];
+}
+
+/** A double would make two long ids equal. */
+function keepDigits(_name: string, value: unknown, context?: { source: string }): unknown {
+  return typeof value === 'number' ? context!.source : value;
 }
 
 /** An API may leave a member out, expand an id to an object, or respell a value: 12.5 as "12.50", or a time in UTC. */
@@ -85,7 +91,7 @@ function differ(sent: unknown, stored: unknown): boolean {
 
 function toComparable(value: unknown): string | number {
   const text = typeof value === 'string' ? value : JSON.stringify(value).replace(/^(?:null|\[\]|\{\})$/, '');
-  if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(text)) return Number(text);
+  if (/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[-+]?\d+)?$/i.test(text)) return exactNumber(text);
   return (/^\d{4}-\d\d-\d\d/.test(text) && Date.parse(text)) || text.toLowerCase();
 }
 

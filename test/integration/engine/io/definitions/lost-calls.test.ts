@@ -117,6 +117,8 @@ for (const [sent, stored, state, key] of [
   [{ tags: ['y'] }, { tags: ['x'] }, 'held'],
   [{ tags: ['x'] }, { tags: ['x', 'y'] }, 'held'],
   [{ zip: '1234' }, { zip: '01234' }, 'held'],
+  [{ owner: JSON.rawJSON('9007199254740993') }, { owner: JSON.rawJSON('9007199254740992') }, 'held'],
+  [{ owner: JSON.rawJSON('9007199254740993') }, { owner: '9007199254740993' }, 'succeeded'],
 ] as const) {
   t.test(
     `an assumed call with ${JSON.stringify(sent)} is ${state} at a record with ${JSON.stringify(stored)}`,
@@ -130,6 +132,15 @@ for (const [sent, stored, state, key] of [
     },
   );
 }
+
+t.test('an assumed call whose body wraps its record is compared with the record inside', async (t) => {
+  const s = await setup(t, { lookups: [{ ...lookup, key: '/order/ref', record_key: '/ref' }] });
+  await s.add(order('a', { body: { order: { ref: 'a', price: 12 }, notify: true } }));
+  await s.add(order('b', { body: { order: { ref: 'b', price: 10 }, notify: true } }));
+  await s.check();
+  await s.repeat(1, () => response(200, { orders: [...'ab'].map((ref) => ({ ref, price: 10, notify: false })) }));
+  t.same(await s.states(), { held: 'a', succeeded: 'b' });
+});
 
 t.test(
   'a job whose deadline has passed during the pause expires in doubt, and no retry of held jobs sends it',

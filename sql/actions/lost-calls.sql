@@ -22,12 +22,12 @@ begin
   perform from sluice.origin for update;  -- the pause cannot end during this step
   if not fn.is_restored() then return; end if;
   perform fn.share_definitions();
+  risky := array(select j.id from fn.risky_repeats(p_jobs) j);
   -- A job past its deadline expires now, which is in doubt during the pause. A retry of all held jobs must not send it.
   perform fn.call_off(array(
-    select j.id from fn.risky_repeats(p_jobs) j
-     where j.expires_at <= v_now
+    select j.id from sluice.jobs j
+     where j.id = any (risky) and j.expires_at <= v_now
        and not exists (select from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held')), v_now);
-  risky := array(select j.id from fn.risky_repeats(p_jobs) j);
   parked := fn.take_parked(array(
     select p.job_id from sluice.parked_jobs p where p.job_id = any (risky) and p.state <> 'held' for update));
   taken := parked || fn.take_ready(risky);

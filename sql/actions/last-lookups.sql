@@ -9,7 +9,8 @@
 -- whether the job may wait. So claims need no special case for such a job, and it cannot wait for ever.
 
 -- The entry. Ends these locked jobs as `cancelled` or `expired`, except those that wait for their last lookup. An
--- expired job whose call may have taken effect does not end, but is held.
+-- expired job whose call may have taken effect does not end, but is held. If a restore has only assumed that call, the
+-- job expires in doubt, so that a backlog with deadlines does not wait for a person.
 create function fn.call_off(p_jobs uuid[], p_now timestamptz) returns void language plpgsql strict as $$
 declare
   waiting uuid[] := fn.wait_for_last_lookups(p_jobs, p_now);
@@ -21,6 +22,8 @@ begin
   with job as materialized (
     select w, (select case
              when fn.is_cancelled_with_batch(j) then 'cancelled'
+             when w.outcome_unknown and (select bool_and(a.code is not distinct from 'restored') from sluice.attempts a
+                                          where a.job_id = j.id and fn.may_have_acted(a)) then null
              when j.asks_first and w.first_sent_at is not null then 'held'
              when (w.calls > 0 or w.outcome_unknown) and fn.has_unknown_outcome(j.id, w.outcome_unknown) then 'held'
            end from sluice.jobs j where j.id = w.job_id) as state

@@ -6,7 +6,7 @@
  * matches, the API may still be working, and the job looks again later. By default, it is held after an hour.
  */
 import { exactNumber } from '../../../../system/json/exact-number.ts';
-import { valueAt } from '../../../../system/json/json-pointer.ts';
+import { namesOf, valueAtPath } from '../../../../system/json/json-pointer.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { Lookup } from '../../../model/definitions/lookup.ts';
 import { pollPauseMs } from '../retry-policy.ts';
@@ -67,11 +67,17 @@ export function decideRecord(job: SettledJob, upstream: Upstream, entry: Lookup,
  * come from an earlier upsert or import. This names a member of the job's body that has another value in the record.
  */
 function findDifference({ body }: SettledJob, { key, record_key = key }: Lookup, record: Buffer): string | undefined {
-  // The body may wrap the record: `/order/number` in the body is `/number` in the record.
-  const holder = (json: string, pointer: string): Record<string, unknown> =>
-    Object(valueAt(JSON.parse(json, keepDigits), key === record_key ? '' : pointer.replace(/\/[^/]*$/, '')));
-  const stored = holder(record.toString(), record_key);
-  return Object.entries(holder(body!, key)).find(([name, value]) => differ(value, stored[name]))?.[0];
+  const [sent, stored] = [body!, record.toString()].map((json): unknown => JSON.parse(json, keepDigits));
+  // Either side may wrap the members or the reference: `/order/number` in the body can be `/metadata/number` there.
+  const depth = key === record_key ? 1 : Infinity;
+  const others = listHolders(stored, record_key).slice(0, depth);
+  const members = listHolders(sent, key).slice(0, depth).flatMap(Object.entries);
+  return members.find(([name, value]) => others.some((other) => differ(value, other[name])))?.[0];
+}
+
+/** The objects on the way to a pointer, from the root on. */
+function listHolders(json: unknown, pointer: string): Record<string, unknown>[] {
+  return namesOf(pointer).map((_, length, names) => Object(valueAtPath(json, names.slice(0, length))));
 }
 
 /** A double would make two long ids equal. */

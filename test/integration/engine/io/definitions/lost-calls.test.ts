@@ -133,20 +133,74 @@ for (const [sent, stored, state, key] of [
   );
 }
 
-t.test('an assumed call whose body wraps its record is compared with the record inside', async (t) => {
-  const s = await setup(t, { lookups: [{ ...lookup, key: '/order/ref', record_key: '/ref' }] });
-  await s.add(order('a', { body: { order: { ref: 'a', price: 12 }, notify: true } }));
-  await s.add(order('b', { body: { order: { ref: 'b', price: 10 }, notify: true } }));
+for (const [key, record_key, body, record] of [
+  ['/order/ref', '/ref', { order: { ref: 'a', price: 12 } }, (price) => ({ ref: 'a', price })],
+  ['/ref', '/metadata/ref', { ref: 'a', price: 12 }, (price) => ({ metadata: { ref: 'a' }, price })],
+  ['/ref', '/data/ref', { ref: 'a', price: 12 }, (price) => ({ data: { ref: 'a', price } })],
+  [
+    '/order/meta/ref',
+    '/meta/ref',
+    { order: { meta: { ref: 'a' }, price: 12 } },
+    (price) => ({ meta: { ref: 'a' }, price }),
+  ],
+] as const) {
+  t.test(
+    `an assumed call with its reference at ${key} is compared with a record that has it at ${record_key}`,
+    async (t) => {
+      for (const [price, state] of [
+        [10, 'held'],
+        [12, 'succeeded'],
+      ] as const) {
+        const s = await setup(t, { lookups: [{ ...lookup, key, record_key }] });
+        await s.add(order('a', { body }));
+        await s.check();
+        await s.repeat(1, () => response(200, { orders: [record(price)] }));
+        t.same(await s.states(), { [state]: 'a' });
+      }
+    },
+  );
+}
+
+const inAnHour = () => ({ expires_at: new Date(Date.now() + 3_600_000).toISOString() });
+
+t.test('a job that expires after the check ends in doubt, and lets the next job of its key go', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.add(order('a', { ordering_key: 'one', ...inAnHour() }), order('b', { ordering_key: 'one' }));
   await s.check();
-  await s.repeat(1, () => response(200, { orders: [...'ab'].map((ref) => ({ ref, price: 10, notify: false })) }));
-  t.same(await s.states(), { held: 'a', succeeded: 'b' });
+  await passTime(s, 7_200_000);
+  t.same(await s.drain(created), ['b']);
+  t.match(await s.job('a'), strictly({ state: 'expired', in_doubt: true }));
+});
+
+t.test('a job with a real lost call is still held at its deadline after a check', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.add(order('a', inAnHour()));
+  await s.names(lost);
+  await s.check();
+  await passTime(s, 7_200_000);
+  t.same(await s.drain(created), []);
+  t.same(await s.states(), { held: 'a' });
+});
+
+t.test('a lookup decides a job whose deadline has passed during the pause, and its call is not sent', async (t) => {
+  const s = await setup(t);
+  await s.add(...orders('ab', inAnHour()));
+  await s.restore();
+  await passTime(s, 7_200_000);
+  await s.check();
+  const requests = await s.repeat(6, ({ names }) => (names === 'a' ? listing('a') : listing()));
+  t.same(
+    requests.filter((request) => !request.startsWith('GET')),
+    [],
+  );
+  t.same(await s.states(), { succeeded: 'a', expired: 'b' });
 });
 
 t.test(
   'a job whose deadline has passed during the pause expires in doubt, and no retry of held jobs sends it',
   async (t) => {
     const s = await setup(t, noLookups);
-    await s.add(order('a', { expires_at: new Date(Date.now() + 3_600_000).toISOString() }));
+    await s.add(order('a', inAnHour()));
     await s.restore();
     await passTime(s, 7_200_000);
     await s.check();

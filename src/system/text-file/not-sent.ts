@@ -45,7 +45,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   behind: {
     state: 'rejected',
     cause: 'an earlier call to its URL waits, runs or is held, and could overwrite it',
-    remedy: sentence`Send the table again when that call has ended${wording('. If it is held, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ' or is cancelled')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first. To replace a call of this same table, run it once without --same-url. "run --again" gives up the earlier call too, but sends every row anew', '')}`,
+    remedy: sentence`Send the table again when that call has ended${wording('. If it is held, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ' or is cancelled')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first. "run --again" gives up the earlier call, but sends every row anew', '')}`,
   },
   reshaped: {
     state: 'rejected',

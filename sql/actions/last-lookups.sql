@@ -22,8 +22,7 @@ begin
   with job as materialized (
     select w, (select case
              when fn.is_cancelled_with_batch(j) then 'cancelled'
-             when w.outcome_unknown and (select bool_and(a.code is not distinct from 'restored') from sluice.attempts a
-                                          where a.job_id = j.id and fn.may_have_acted(a)) then null
+             when w.outcome_unknown and fn.is_only_assumed_lost(j.id) then null
              when j.asks_first and w.first_sent_at is not null then 'held'
              when (w.calls > 0 or w.outcome_unknown) and fn.has_unknown_outcome(j.id, w.outcome_unknown) then 'held'
            end from sluice.jobs j where j.id = w.job_id) as state

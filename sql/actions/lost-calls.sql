@@ -23,6 +23,12 @@ begin
   if not fn.is_restored() then return; end if;
   perform fn.share_definitions();
   risky := array(select j.id from fn.risky_repeats(p_jobs) j);
+  -- A job past its deadline expires now, which is in doubt during the pause. Its lookup would take quota from live
+  -- jobs, and if it were held, a retry of all held jobs would send it.
+  perform fn.call_off(array(
+    select j.id from sluice.jobs j
+     where j.id = any (risky) and j.expires_at <= v_now
+       and not exists (select from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held')), v_now);
   parked := fn.take_parked(array(
     select p.job_id from sluice.parked_jobs p where p.job_id = any (risky) and p.state <> 'held' for update));
   taken := parked || fn.take_ready(risky);
@@ -50,8 +56,7 @@ begin
       update sluice.jobs j set asks_first = job.asks_first, sealed_pack = null
        where j.id = job.job_id and (job.asks_first or j.asks_first or j.sealed_pack is not null);
     end if;
-    -- A job past its deadline is left to expire. If it were held, a retry of all held jobs would send it.
-    if not is_covered and not job.asks_first and (job.expires_at <= v_now) is not true then  -- held
+    if not is_covered and not job.asks_first then  -- held
       job.reason := 'outcome_unknown';
       job.cause := fn.cause(job.job_id, job.reason, null, k_error);
       job.is_blocked := false;

@@ -64,11 +64,19 @@ end $$;
 create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin
   if p_is_noted then return 'unknown'; end if;
-  return (select case bool_and(a.outcome in ('error', 'throttled') and a.code is distinct from 'unconfirmed'
-                               or fn.effect_of(a) = 'refused')
-                   when true then 'error' when false then 'unknown' end
+  return (select case bool_and(fn.has_grade_error(a)) when true then 'error' when false then 'unknown' end
             from fn.undecided_calls(p_job) a);
 end $$;
+
+create function fn.has_grade_error(a sluice.attempts) returns boolean language sql stable as $$
+  select a.outcome in ('error', 'throttled') and a.code is distinct from 'unconfirmed' or fn.effect_of(a) = 'refused'
+$$;
+
+-- Whether the grade is `unknown` only because a restore has assumed a lost call (sql/actions/lost-calls.sql).
+create function fn.is_only_assumed_lost(p_job uuid) returns boolean language sql stable as $$
+  select bool_and(a.code is not distinct from 'restored') is true
+    from fn.undecided_calls(p_job) a where not fn.has_grade_error(a)
+$$;
 
 -- Whether the grade is `unknown`. New code should only ask whether fn.own_doubt is null, because a gateway's 504 leaves
 -- as much doubt as a broken connection. But programs rely on what releases have done after a 5xx, so some features

@@ -67,22 +67,24 @@ export function decideRecord(job: SettledJob, upstream: Upstream, entry: Lookup,
  * come from an earlier upsert or import. This names a member of the job's body that has another value in the record.
  */
 function findDifference({ body }: SettledJob, { key, record_key = key }: Lookup, record: Buffer): string | undefined {
-  const [sent, stored] = [body!, record.toString()].map((json): unknown => JSON.parse(json, keepDigits));
-  // Either side may wrap the members or the reference: `/order/number` in the body can be `/metadata/number` there.
-  const depth = key === record_key ? 1 : Infinity;
-  const others = listHolders(stored, record_key).slice(0, depth);
-  const members = listHolders(sent, key).slice(0, depth).flatMap(Object.entries);
-  return members.find(([name, value]) => others.some((other) => differ(value, other[name])))?.[0];
+  const sent = membersAround(body!, key === record_key ? '' : key);
+  const stored = membersAround(record.toString(), key === record_key ? '' : record_key);
+  return sent.keys().find((name) => differ(sent.get(name), stored.get(name)));
 }
 
-/** The objects on the way to a pointer, from the root on. */
-function listHolders(json: unknown, pointer: string): Record<string, unknown>[] {
-  return namesOf(pointer).map((_, length, names) => Object(valueAtPath(json, names.slice(0, length))));
+/**
+ * The members of the root, and of each object on the way to the reference. The innermost of one name counts. Either
+ * side may have wrappers: `/order/number` in the body can be `/metadata/number` in the record.
+ */
+function membersAround(text: string, pointer: string): Map<string, unknown> {
+  const json: unknown = JSON.parse(text, keepLongIds);
+  const inner = namesOf(pointer).map((_, length, names) => valueAtPath(json, names.slice(0, length)));
+  return new Map([json, ...inner].flatMap((holder) => Object.entries(holder ?? {})));
 }
 
 /** A double would make two long ids equal. */
-function keepDigits(_name: string, value: unknown, context?: { source: string }): unknown {
-  return typeof value === 'number' ? context!.source : value;
+function keepLongIds(_name: string, value: unknown, context?: { source: string }): unknown {
+  return Number.isInteger(value) && !Number.isSafeInteger(value) ? context!.source : value;
 }
 
 /** An API may leave a member out, expand an id to an object, or respell a value: 12.5 as "12.50", or a time in UTC. */

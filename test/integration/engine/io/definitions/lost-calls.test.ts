@@ -117,6 +117,8 @@ for (const [sent, stored, state, key] of [
   [{ tags: ['y'] }, { tags: ['x'] }, 'held'],
   [{ tags: ['x'] }, { tags: ['x', 'y'] }, 'held'],
   [{ zip: '1234' }, { zip: '01234' }, 'held'],
+  [{ price: 0 }, { price: { amount: 5 } }, 'held'],
+  [{ price: 19.99 }, { price: JSON.rawJSON('19.989999999999998') }, 'succeeded'],
   [{ owner: JSON.rawJSON('9007199254740993') }, { owner: JSON.rawJSON('9007199254740992') }, 'held'],
   [{ owner: JSON.rawJSON('9007199254740993') }, { owner: '9007199254740993' }, 'succeeded'],
 ] as const) {
@@ -134,9 +136,19 @@ for (const [sent, stored, state, key] of [
 }
 
 for (const [key, record_key, body, record] of [
-  ['/order/ref', '/ref', { order: { ref: 'a', price: 12 } }, (price) => ({ ref: 'a', price })],
+  [
+    '/order/ref',
+    '/ref',
+    { source: 'import', order: { ref: 'a', price: 12, source: 'web' } },
+    (price) => ({ ref: 'a', price, source: 'web' }),
+  ],
   ['/ref', '/metadata/ref', { ref: 'a', price: 12 }, (price) => ({ metadata: { ref: 'a' }, price })],
-  ['/ref', '/data/ref', { ref: 'a', price: 12 }, (price) => ({ data: { ref: 'a', price } })],
+  [
+    '/ref',
+    '/data/ref',
+    { ref: 'a', price: 12, type: 'sale' },
+    (price) => ({ type: 'orders', data: { ref: 'a', price, type: 'sale' } }),
+  ],
   [
     '/order/meta/ref',
     '/meta/ref',
@@ -182,18 +194,24 @@ t.test('a job with a real lost call is still held at its deadline after a check'
   t.same(await s.states(), { held: 'a' });
 });
 
-t.test('a lookup decides a job whose deadline has passed during the pause, and its call is not sent', async (t) => {
+t.test('jobs whose deadline has passed during the pause spend no quota on lookups', async (t) => {
   const s = await setup(t);
   await s.add(...orders('ab', inAnHour()));
   await s.restore();
   await passTime(s, 7_200_000);
   await s.check();
-  const requests = await s.repeat(6, ({ names }) => (names === 'a' ? listing('a') : listing()));
-  t.same(
-    requests.filter((request) => !request.startsWith('GET')),
-    [],
-  );
-  t.same(await s.states(), { succeeded: 'a', expired: 'b' });
+  t.same(await s.after(0, listing()), []);
+  t.same(await s.states(), { expired: 'ab' });
+});
+
+t.test('a job that has got a 500 under its key expires after a check, as it does without one', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.add(order('a', inAnHour()));
+  await s.names(response(500, {}));
+  await s.check();
+  await passTime(s, 7_200_000);
+  t.same(await s.drain(created), []);
+  t.same(await s.states(), { expired: 'a' });
 });
 
 t.test(

@@ -24,8 +24,6 @@ const burstMs = 3_000;
 const longestWaitMs = 600_000;
 const withKeys = { idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400 };
 
-t.setTimeout(3 * longestWaitMs);
-
 async function setup(t: Test, upstream: object, replicas: number): Promise<Stage> {
   t.setTimeout(2 * longestWaitMs);
   const stage = new Stage(t, await createTestDatabase(t), { SLUICE_LEASE_SECONDS: String(leaseSeconds) });

@@ -11,7 +11,9 @@
 
 -- Ends the cooldowns, learned paces and stops of one account, or of the whole upstream (p_partition null). One call can
 -- start at once (`ramp` = 1), and more follow as after any cooldown.
-create function fn.resume_upstream(p_upstream text, p_partition text) returns void language plpgsql as $$
+-- p_keeps_cooldowns: the waits that the API has asked for go on. Returns the seconds until the last of them ends.
+create function fn.resume_upstream(p_upstream text, p_partition text, p_keeps_cooldowns boolean) returns int
+language plpgsql as $$
 declare
   v_limits text[] := array(select r.name::text from sluice.rate_limits r
                             where r.shares_cooldown and r.deleted_at is null
@@ -19,12 +21,12 @@ declare
                                            where g.upstream = p_upstream and r.name = any (g.shared_limits || g.partition_limits))
                             order by r.name);
   v_now timestamptz;
+  v_tokens text[] := case when p_partition is not null then array[p_partition] end;
+  kept_until timestamptz;
 begin
   perform fn.lock_upstream(p_upstream);
   perform fn.lock_limits(v_limits);
   v_now := fn.at_us(fn.clock_us());
-  -- Reset the rows of the upstream, and of the rate limits through which it shares cooldowns. A limit that an operator
-  -- has closed has no `job_id`, and stays closed.
   update sluice.targets t
      set version = txid_current(), in_row = 0, until = v_now, quota_until = null,
          -- `ramp` is how many calls may be in flight (null: any number). It becomes 1 only if the target is in a
@@ -39,13 +41,31 @@ begin
          pace_in_flight = null, pace_status = null, memory = fn.memory_without_pace(t),
          overload_in_flight = null, overload_until = null, overload_memory = null
    where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
-     and case t.kind when 'limit' then t.name = any (v_limits) and t.job_id is not null else t.name = p_upstream end;
-  perform fn.resume_tokens(p_upstream, case when p_partition is not null then array[p_partition] end);
+     and fn.is_resumed_with(t, p_upstream, v_limits)
+     and not (p_keeps_cooldowns and fn.phase_of(t, v_now) = 'cooling');
+  if p_keeps_cooldowns then
+    select coalesce(array_agg(x.partition_key) filter (where w.until is null), '{}'), max(w.until)
+      into v_tokens, kept_until
+      from sluice.tokens x
+     cross join lateral (select case when x.error_code = 'throttled' and x.retry_at > v_now then x.retry_at end) w (until)
+     where x.upstream = p_upstream and x.error is not null;
+    select greatest(kept_until, max(t.until)) into kept_until from sluice.targets t
+     where t.name = any (v_limits || p_upstream) and fn.is_resumed_with(t, p_upstream, v_limits) and t.until > v_now;
+  end if;
+  perform fn.resume_tokens(p_upstream, v_tokens);
   perform fn.resume_lanes(fn.stopped_lanes(p_upstream, p_partition));
   perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = p_upstream) || fn.groups_under(v_limits));
   -- Let a few of the jobs that wait for a retry go at once.
   perform fn.resume_repeats(p_upstream, p_partition);
+  return ceil(date_part('epoch', kept_until - v_now));
 end $$;
+
+-- A resume concerns the rows of the upstream, and of the rate limits through which it shares cooldowns. A limit that an
+-- operator has closed has no `job_id`, and stays closed.
+create function fn.is_resumed_with(t sluice.targets, p_upstream text, p_limits text[]) returns boolean
+language sql immutable as $$
+  select case t.kind when 'limit' then t.name = any (p_limits) and t.job_id is not null else t.name = p_upstream end
+$$;
 
 -- Ends the stops of these lanes. Their credentials may still be wrong, so each sends one call first, with a new token.
 create function fn.resume_lanes(p_lanes bigint[]) returns void language plpgsql as $$

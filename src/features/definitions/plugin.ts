@@ -221,8 +221,12 @@ function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: Defi
 }
 
 function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
-  const showControlled = async (kind: DefinitionKind, tenant: string, stored: Stored<DefinitionKind>) =>
-    withWarnings(await showOne(deps, kind, tenant, stored), pauseWarnings(tenant));
+  const showControlled = async (
+    kind: DefinitionKind,
+    tenant: string,
+    stored: Stored<DefinitionKind>,
+    warnings: string[] = [],
+  ) => withWarnings(await showOne(deps, kind, tenant, stored), [...warnings, ...pauseWarnings(tenant)]);
   for (const kind of ['upstreams', 'queues'] as const) {
     const { path, one, id } = kinds[kind];
     const answer: z.ZodType = storedSchemas[kind];
@@ -298,19 +302,17 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         operationId: 'resumeUpstream',
         summary: 'Resume an upstream',
         description:
-          'Ends its pause, its cooldowns and its stopped lanes. If there was a cooldown or a stopped lane, one call is made at once, and more follow as the answers allow. With a `partition_key`, only the cooldown and the stopped lanes of that partition end, and a pause stays.',
+          'Ends its outages and its stopped lanes. If the upstream is paused, the pause ends, but a cooldown goes on, and `warnings` says for how long. Otherwise, its cooldowns end too. One call is then made at once, and more follow as the answers allow. With a `partition_key`, only the cooldown and the stopped lanes of that partition end, and a pause stays.',
         tags: ['definitions'],
         params: nameParameter,
         body: resumeUpstreamSchema,
         response: { 200: storedSchemas.upstreams.describe('The updated definition') as z.ZodType },
       },
     },
-    async (request) =>
-      showControlled(
-        'upstreams',
-        request.principal.tenant,
-        await resumeUpstream(deps, request.params.name, request.body?.partition_key ?? null),
-      ),
+    async ({ principal, params, body }) => {
+      const { stored, warnings } = await resumeUpstream(deps, params.name, body?.partition_key ?? null);
+      return showControlled('upstreams', principal.tenant, stored, warnings);
+    },
   );
 }
 

@@ -7,6 +7,7 @@ import {
   noticeRestore,
   resumeRestored,
 } from '../../engine/io/definitions/restored.ts';
+import type { Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { resumeUpstreamNow } from '../../engine/io/jobs/stopped-lanes.ts';
 import { reap } from '../../engine/worker/maintenance.ts';
 import { counted } from '../../system/counted.ts';
@@ -18,18 +19,24 @@ const maxCountedJobs = 10_000;
 const maxNamedUpstreams = 10;
 
 /**
- * Ends the pause, the cooldowns and the stops of an upstream, and sends one call at once. If only one partition is resumed, a
- * pause stays, because it applies to the whole upstream. Throws ProblemError `not_found`.
+ * Ends the stops and outages of an upstream, and either its pause or its cooldowns. A person who lifts their own pause may not
+ * know that the API has asked for a wait, so only a second resume ends that. If only one partition is resumed, a pause stays,
+ * because it applies to the whole upstream. Throws ProblemError `not_found`.
  * @param partitionKey null: all partitions
  */
-export async function resumeUpstream(deps: DefinitionDependencies, name: string, partitionKey: string | null) {
-  const stored =
-    partitionKey === null
-      ? await setPaused(deps, 'upstreams', name, false)
-      : await getDefinition(deps, 'upstreams', name);
-  await resumeUpstreamNow(deps.database, name, partitionKey);
+export async function resumeUpstream(
+  deps: DefinitionDependencies,
+  name: string,
+  partitionKey: string | null,
+): Promise<{ stored: Stored<'upstreams'>; warnings: string[] }> {
+  const before = await getDefinition(deps, 'upstreams', name);
+  const endsPause = partitionKey === null && before.definition.paused;
+  const stored = endsPause ? await setPaused(deps, 'upstreams', name, false) : before;
+  const waitSeconds = await resumeUpstreamNow(deps.database, name, partitionKey, endsPause);
   deps.notifyWorkers?.();
-  return stored;
+  if (waitSeconds === null) return { stored, warnings: [] };
+  const warning = `The pause has ended, but the API's cooldown lasts for ${waitSeconds} s more. Calls then continue by themselves. To end the cooldown now, resume again.`;
+  return { stored, warnings: [warning] };
 }
 
 /**

@@ -9,7 +9,7 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { fn } from '../../../db/functions.ts';
+import { fn, selectValue } from '../../../db/functions.ts';
 import { jobRows, stateOfRows } from './job-state.ts';
 
 /** Whether every job of the batch that has not ended and is not held waits in a stopped lane. */
@@ -36,12 +36,16 @@ export async function resumeLanesOfUpstream(database: Database, upstream: string
   await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1))`, [upstream]);
 }
 
-/** Also ends cooldowns, and lets one call through at once. @param partitionKey null: all partitions */
+/**
+ * Also ends outages and cooldowns, and lets one call through at once. Returns the seconds for which kept cooldowns still last.
+ * @param partitionKey null: all partitions
+ */
 export async function resumeUpstreamNow(
   database: Database,
   upstream: string,
   partitionKey: string | null,
-): Promise<void> {
+  keepsCooldowns = false,
+): Promise<number | null> {
   await database.query(`select ${fn}.resume_questions(${fn}.asking_lanes($1, $2), true)`, [upstream, partitionKey]);
-  await database.query(`select ${fn}.resume_upstream($1, $2)`, [upstream, partitionKey]);
+  return selectValue(database, `${fn}.resume_upstream($1, $2, $3)`, [upstream, partitionKey, keepsCooldowns]);
 }

@@ -106,3 +106,54 @@ t.test('after a pause alone all go on at once; an unknown upstream is a 404', as
   t.match(await resume('nope', { partition_key: 'a' }), strictly({ status: 404 }));
   t.match(await resume('api', { partition: 'a' }), strictly({ status: 400 }));
 });
+
+t.test('the resume of a paused upstream leaves its cooldown, and a second resume ends that', async (t) => {
+  const { submit, claim, settle, resume, post } = await setup(t);
+  await submit(items('k', 3));
+  await settle(await claim(1), throttledFor(600_000));
+  await post('/admin/upstreams/api/pause');
+  const { body } = await resume('api');
+  t.match(body, strictly({ paused: false, cooldowns: [{ state: 'cooling' }] }));
+  t.match(body.warnings?.[0], /for [56]\d\d s more.*resume again/);
+  t.same(await claim(9), []);
+  t.equal((await resume('api')).body.warnings, undefined);
+  t.equal((await claim(9)).length, 1);
+});
+
+t.test('the resume of a paused upstream leaves a cooldown that a limit shares', async (t) => {
+  const { submit, putUpstream, putLimit, claim, settle, resume, post } = await setup(t);
+  await putUpstream('mail');
+  await putLimit('both', { limit: 100, per: 1, shares_cooldown: true, upstreams: ['api', 'mail'] });
+  await submit(items('m', 1, { upstream: 'mail' }));
+  await settle(await claim(1), throttledFor(600_000));
+  await submit(items('k', 1));
+  await post('/admin/upstreams/api/pause');
+  t.match((await resume('api')).body.warnings?.[0], /s more/);
+  t.same(await claim(9), []);
+});
+
+t.test('the resume of a paused upstream ends its stops and its outage', async (t) => {
+  const { database, submit, claim, settle, resume, post } = await setup(t);
+  const [first] = await submit(items('k', 3));
+  await settle(await claim(1), throttledFor(day));
+  await database.query(`update sluice.targets set reason = 'outage', outage_since = at`);
+  await stopLaneOf(database, first.job_id);
+  await post('/admin/upstreams/api/pause');
+  t.equal((await resume('api')).body.warnings, undefined);
+  t.equal((await claim(9)).length, 1);
+});
+
+t.test('the resume of a paused upstream leaves the wait that its token endpoint has asked for', async (t) => {
+  const { database, resume, post } = await setup(t);
+  await database.query(`insert into sluice.accounts (upstream, partition_key) values ('api', '')`);
+  await database.query(
+    `insert into sluice.tokens (upstream, partition_key, credentials_version, retry_at, status, error, error_code)
+     values ('api', '', 1, now() + interval '1 hour', 429, 'too many', 'throttled')`,
+  );
+  const waits = async () => (await database.query('select 1 from sluice.tokens where retry_at is not null')).length;
+  await post('/admin/upstreams/api/pause');
+  t.match((await resume('api')).body.warnings?.[0], /s more/);
+  t.equal(await waits(), 1);
+  await resume('api');
+  t.equal(await waits(), 0);
+});

@@ -109,7 +109,7 @@ t.test('live calls neither wait for the limit nor count in it', async (t) => {
 
 const ends: Record<string, (s: Awaited<ReturnType<typeof setup>>) => Promise<unknown>> = {
   'ten minutes without a call': (s) => s.wait(600),
-  'a resume': (s) => s.database.query(`select ${fn}.resume_upstream('api', null)`),
+  'a resume': (s) => s.database.query(`select ${fn}.resume_upstream('api', null, false)`),
   'a new address': (s) => s.putUpstream('api', { base_url: 'https://other.example.test' }),
   '"pace": "off"': (s) => s.putUpstream('api', { pace: 'off' }),
 };

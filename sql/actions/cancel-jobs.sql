@@ -32,6 +32,13 @@ create function fn.ends_by_itself(j sluice.jobs) returns boolean language sql im
   select j.operation is not null or j.last_lookup_since is not null
 $$;
 
+-- Whether the cancel of the job's batch will end this waiting job, which must therefore not start.
+create function fn.awaits_cancel(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select b.cancelled_at is not null and fn.is_cancelled_with_batch(j) and not fn.ends_by_itself(j)
+            from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id]) where j.id = p_job) is true;
+end $$;
+
 -- Flags the running ones of these jobs, and skips locked rows. Returns the jobs that the caller must try again: they
 -- are not flagged, and have neither ended nor been dismissed.
 create function fn.cancel_after_calls(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$

@@ -169,6 +169,7 @@ create type fn.mark as (
 -- A ready job that a claim may take.
 create type fn.candidate as (
   at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz, sealed_pack uuid,
+  batch_id uuid,
   asks_first boolean,     -- its next request is a poll, or a lookup that asks whether a lost call took effect
   yields boolean          -- it is a retry that lets other jobs pass while its lane is in debt (retries.sql)
 );

@@ -17,6 +17,7 @@ begin
     'claim', fn.due_in_ms(fn.claim_due_at(), v_now),
     'leases', fn.due_in_ms((select min(w.lease_expires_at) from sluice.workers w), v_now),
     'tokens', fn.due_in_ms((select min(t.first_at) from fn.wanted_tokens(v_now) t), v_now),
+    'cancels', fn.due_in_ms((select min(c.until) from sluice.batch_cancels c), v_now),
     'ends', fn.due_in_ms(fn.ends_due_at(), v_now),
     'watched', fn.due_in_ms(v_watch_at, v_now),
     'snapshot', case when fn.is_snapshot_due(p_version, v_now) then 0 end,

@@ -621,6 +621,14 @@ export const batches = sluice.table(
   ],
 );
 
+/** Cancels of batches that have not yet reached all jobs (src/features/interventions/cancel.ts). */
+export const batchCancels = sluice.table('batch_cancels', {
+  batchId: uuid('batch_id').primaryKey(),
+  tenant: exactText('tenant').notNull(),
+  /** Each step of the cancel extends it. After this time, a worker takes the cancel over. */
+  until: instant('until').notNull(),
+});
+
 /** The file from which a batch was made, in parts, so that its table can be downloaded with the answers. */
 export const batchFiles = sluice.table(
   'batch_files',

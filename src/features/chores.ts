@@ -1,6 +1,7 @@
 /** The duties that features need from each worker. The engine runs them, but does not import features. */
 import type { Duty } from '../engine/io/duties/duty-loop.ts';
 import type { Chores, ChoreTools } from '../engine/worker/maintenance.ts';
+import { finishAbandonedCancel } from './interventions/cancel.ts';
 import type { RetentionPolicy } from './retention/retention.ts';
 import { retentionDuty } from './retention/retention-duty.ts';
 import { storeCallbacks } from './submit/callbacks.ts';
@@ -11,7 +12,7 @@ const silentStreamSeconds = 86_400;
 const maxStreams = 1_000;
 
 export function createChores(policy: RetentionPolicy): Chores {
-  return (tools) => [callbackDuty(tools), streamDuty(tools), retentionDuty({ ...tools, policy })];
+  return (tools) => [callbackDuty(tools), streamDuty(tools), cancelDuty(tools), retentionDuty({ ...tools, policy })];
 }
 
 /** The database knows when a batch may have ended. Only a search shows whether a batch needs action. */
@@ -35,4 +36,8 @@ function streamDuty({ database }: ChoreTools): Duty {
       return { pauseMs: 0, hasMore: closed === maxStreams };
     },
   };
+}
+
+function cancelDuty(tools: ChoreTools): Duty {
+  return { name: 'cancels', when: 'cancels', run: (signal) => finishAbandonedCancel(tools, signal) };
 }

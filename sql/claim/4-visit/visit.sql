@@ -292,7 +292,9 @@ begin
     -- The lane has left the probe to another lane, or has only jobs that must wait for a running one.
     p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(v.now_us)));
   else
-    -- The lane has ended jobs that were too large, or has parked the jobs of a bulk call (sealed-packs.sql).
+    -- The lane has ended jobs that were cancelled or too large, or has parked the jobs of a bulk call
+    -- (sealed-packs.sql). That counts as a turn, so that lanes with many such jobs do not keep the others out.
+    if v.has_several_lanes then perform fn.advance_lane(v, l, 1); end if;
     p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us));
   end if;
   return p_result;

@@ -133,7 +133,7 @@ begin
                                  leader.payload_version, leader.pack_cap, leader.headers::jsonb)
        -- Leave out jobs of an unchangeable pack, bodies that are not JSON, callbacks, and jobs that must go alone.
        and j.sealed_pack is null and not j.body_is_text and not fn.is_callback(j.key_source, j.idempotency_key)
-       and not j.asks_first and not fn.must_go_alone(r)
+       and not j.asks_first and not fn.must_go_alone(r) and not fn.awaits_cancel(j.id)
      order by r.rank, r.seq
        for update of r skip locked
   loop

@@ -55,12 +55,13 @@ begin
     select fn.new_candidate(
              at => ready.at, rank => ready.rank, seq => ready.seq, job_id => ready.job_id, cost => ready.cost,
              bytes => coalesce(octet_length(stored.body), 0), costs => stored.costs, expires_at => ready.expires_at,
-             sealed_pack => stored.sealed_pack, asks_first => stored.asks_first, yields => true)
+             sealed_pack => stored.sealed_pack, asks_first => stored.asks_first, yields => true,
+             batch_id => stored.batch_id)
       from (select r.ctid as at, r.* from sluice.ready_jobs r
              where r.lane_id = p_lane and fn.can_yield(r, p_now) and (r.expires_at is null or r.expires_at > p_now)
              order by r.rank, r.calls, r.seq limit p_wanted
                for update skip locked) ready
-     cross join lateral (select j.body, j.costs, j.sealed_pack, j.asks_first
+     cross join lateral (select j.body, j.costs, j.sealed_pack, j.asks_first, j.batch_id
                            from sluice.jobs j where j.id = ready.job_id offset 0) stored);
 end $$;
 

@@ -50,11 +50,11 @@ declare
     select j.id from sluice.jobs j
      where j.id = any (stored.job_ids || p_job.job_id) and j.sealed_pack = p_job.sealed_pack);
   locked uuid[] := array(select m.id from unnest(members) m (id) where fn.try_lock_waiting(m.id));
-  -- The jobs that can go: they have not expired, and wait only for their turn or for the time of their retry. This is a
-  -- separate statement, so that it sees the state of each job after its lock.
+  -- The jobs that can go: they are not expired or cancelled, and wait only for their turn or the time of their retry.
+  -- This is a separate statement, so that it sees the state of each job after its lock.
   waiting uuid[] := array(
     select j.id from sluice.jobs j
-     where j.id = any (locked) and (j.expires_at <= p_now) is not true
+     where j.id = any (locked) and (j.expires_at <= p_now) is not true and not fn.awaits_cancel(j.id)
        and coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = j.id), true));
   pack fn.pack;
 begin

@@ -36,6 +36,7 @@ begin
   if search.has_retry and reads_from_front then
     search := fn.with_retries_in_turn(search, p_lane, wanted, p_allowance.retries, p_now, questions_first);
   end if;
+  search := fn.up_to_cancelled(search, p_now);
   -- Removes the jobs that the choice leaves out (`avoids`) or puts last (`defers`). One of them may stay if the lane
   -- has no other job.
   if p_choice.avoids is not null then search := fn.without_avoided(search, p_choice); end if;
@@ -63,7 +64,8 @@ begin
       select fn.new_candidate(
                at => ready.at, rank => ready.rank, seq => ready.seq, job_id => ready.job_id, cost => ready.cost,
                bytes => coalesce(octet_length(stored.body), 0), costs => stored.costs, expires_at => ready.expires_at,
-               sealed_pack => stored.sealed_pack, asks_first => stored.asks_first, yields => ready.yields) as job
+               sealed_pack => stored.sealed_pack, asks_first => stored.asks_first, yields => ready.yields,
+               batch_id => stored.batch_id) as job
         -- The ranges of the lane's index that can contain jobs, in their order (sql/lanes/spans.sql).
         from unnest(fn.spans_by_mark(p_lane.id, p_lane.mark)) span
        cross join lateral (
@@ -88,7 +90,25 @@ begin
             order by r.question_rank, r.seq limit p_wanted
               for update skip locked) questions
           order by rank, goes_later, seq limit p_wanted) ready
-       cross join lateral (select j.body, j.costs, j.sealed_pack, j.asks_first
+       cross join lateral (select j.body, j.costs, j.sealed_pack, j.asks_first, j.batch_id
                              from sluice.jobs j where j.id = ready.job_id offset 0) stored
        limit p_wanted) candidates;
+end $$;
+
+-- The cancel of a large batch needs many seconds to reach all its jobs, and none may start meanwhile. So a claim ends
+-- the ones that it meets. The jobs behind them wait for the next claim, because a FIFO lane's gate has not judged them.
+create function fn.up_to_cancelled(p_search fn.search, p_now timestamptz) returns fn.search language plpgsql as $$
+declare
+  cancelled uuid[];
+  first_nth int;
+begin
+  select array_agg(j.job_id), min(j.ordinality) into cancelled, first_nth
+    from unnest(p_search.jobs) with ordinality j
+   where case when (select b.cancelled_at from sluice.batches b where b.id = j.batch_id) is not null
+              then fn.awaits_cancel(j.job_id) end;
+  if cancelled is null then return p_search; end if;
+  perform fn.end_jobs(fn.take_ready(cancelled), 'cancelled', 'cancelled', p_now);
+  p_search.jobs := p_search.jobs[:first_nth - 1];
+  p_search.has_all := false;
+  return p_search;
 end $$;

@@ -1,9 +1,18 @@
 /**
  * Cancels a job or a batch. Waiting jobs end as cancelled. A call in progress continues, because its effect would be unknown
- * if it were interrupted. After that, no job of the batch starts again.
+ * if it were interrupted. No other job of the batch starts once the cancel is recorded. If the request then breaks off, a worker
+ * finishes the cancel.
  */
 
-import { cancelInBatch, cancelJobs, markBatchCancelled, maxLooks } from '../../engine/io/jobs/cancel-jobs.ts';
+import {
+  cancelInBatch,
+  cancelJobs,
+  endCancel,
+  extendCancel,
+  markBatchCancelled,
+  maxLooks,
+  takeOverCancel,
+} from '../../engine/io/jobs/cancel-jobs.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
@@ -35,13 +44,6 @@ function notNow({ state, replacedBy }: JobView): ProblemError {
   return new ProblemError('conflict', `the job is ${state}: ${why}${successor}`, { state });
 }
 
-const cancelOfBatch: JobAction = {
-  ...cancelAction,
-  // Claims take the oldest jobs, so this order stops the calls of a long batch at once.
-  order: 'asc',
-  step: async ({ database }, jobs) => ({ changed: withIds(jobs, await cancelInBatch(database, idsOf(jobs))) }),
-};
-
 /**
  * Cancels the waiting jobs that the batch created, in steps. Calls and operations in progress end by themselves.
  * Repeating the request is safe and continues an interrupted one.
@@ -57,7 +59,32 @@ export async function cancelBatch(
     throw new ProblemError('conflict', 'the batch is completed: everything in it has ended', { state: batch.status });
   }
   if (batch.status === 'cancelled' || !(await markBatchCancelled(database, tenant, batchId))) return batch;
-  await actOnJobs({ database }, cancelOfBatch, { tenant, filter: { batchId }, dryRun: false });
-  notifyWorkers?.();
+  await cancelWaitingJobs({ database, notifyWorkers }, tenant, batchId);
   return getBatch({ database }, tenant, batchId);
+}
+
+/** Finishes one cancel whose request has broken off. If `signal` aborts, it leaves the rest to another process. */
+export async function finishAbandonedCancel(deps: JobDependencies, signal: AbortSignal): Promise<void> {
+  const taken = await takeOverCancel(deps.database);
+  if (taken !== undefined) await cancelWaitingJobs(deps, taken.tenant, taken.batchId, signal);
+}
+
+async function cancelWaitingJobs(
+  deps: JobDependencies,
+  tenant: string,
+  batchId: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  const action: JobAction = {
+    ...cancelAction,
+    // Claims take the oldest jobs, so this order lets them reach the jobs of other batches soonest.
+    order: 'asc',
+    async beforeEachStep({ database }) {
+      signal?.throwIfAborted();
+      await extendCancel(database, batchId);
+    },
+    step: async ({ database }, jobs) => ({ changed: withIds(jobs, await cancelInBatch(database, idsOf(jobs))) }),
+    finish: ({ database }) => endCancel(database, batchId),
+  };
+  await actOnJobs(deps, action, { tenant, filter: { batchId }, dryRun: false });
 }

@@ -29,7 +29,7 @@ const batchActions = [
     act: cancelBatch,
     summary: 'Cancel a batch',
     description:
-      'Cancels the jobs that this batch created and that wait (`scheduled`, `ready`, `held`). Jobs of its duplicates belong to other batches and continue. Calls in progress end, and then `status` becomes `cancelled`. Repeating the request is safe. If the batch is `completed`, the response is 409 with its `state`.',
+      'Cancels the jobs that this batch created and that wait (`scheduled`, `ready`, `held`). None of them starts once the cancel is recorded, even if this request breaks off. Jobs of its duplicates belong to other batches and continue. Calls in progress end, and then `status` becomes `cancelled`. Repeating the request is safe. If the batch is `completed`, the response is 409 with its `state`.',
   },
   {
     operationId: 'resumeBatch',

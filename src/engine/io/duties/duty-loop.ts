@@ -31,12 +31,13 @@ const commitEveryMs = 3_500;
  * - `claim`: waiting jobs may start again, or a job becomes due or expires.
  * - `leases`: the lease of a worker ends.
  * - `tokens`: an OAuth token is to be fetched.
+ * - `cancels`: the cancel of a batch has broken off.
  * - `ends`: a batch with a callback may have ended.
  * - `watched`: a batch with the callback `needs_action` is to be checked.
  * - `snapshot`: the snapshot of the overview is old.
  * - `clock`: the database's clock was set back.
  */
-type Occasion = 'claim' | 'leases' | 'tokens' | 'ends' | 'watched' | 'snapshot' | 'clock';
+type Occasion = 'claim' | 'leases' | 'tokens' | 'cancels' | 'ends' | 'watched' | 'snapshot' | 'clock';
 
 /** The milliseconds until each occasion. 0: it has come. Absent: not in the next seconds. */
 export interface Agenda extends Readonly<Partial<Record<Occasion, number>>> {

@@ -205,6 +205,7 @@ create type fn.search as (
   has_all boolean,        -- the lane has no other job, and the visit may take all of these
   has_retry boolean,      -- it has read a job that `yields`
   hanging int,            -- how many of `jobs` are retries that may hang (retry-slots.sql); null: none
+  has_cancelled boolean,  -- it has ended jobs of a cancelled batch
   has_seal boolean,       -- it has read a job of a sealed pack
   sealed fn.pack,         -- if set, `jobs` has one job, which stands for this whole pack (sealed-packs.sql)
   retry_at timestamptz    -- it has left jobs that may be able to start then
@@ -293,6 +294,7 @@ create type fn.lane_result as (
   virtual_cost float8,    -- what the jobs add to the virtual time of the lane
   bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
   hanging int,            -- at most so many of the picks are retries that may hang; null: none
+  has_cancelled boolean,  -- as in fn.search
   is_spaced boolean,      -- its order or its pace has closed it
   run_stamp text,         -- the picks are a run of a FIFO lane (fifo-run.sql); null: they are not
   left_tickets int        -- tickets of other workers whose turn it is, and for which `windows` have saved room

@@ -288,13 +288,16 @@ begin
     p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us) + interval '10 milliseconds');
   elsif p_taken.next_costs is not null then
     return fn.block_lane(p_result, v, p_taken.next_costs);
+  elsif p_taken.has_cancelled then
+    -- This counts as a turn, or the lanes of a cancelled batch would keep the first places. The next claim need not
+    -- hurry, because the cancel ends jobs much faster, and wakes the lane after each of its steps.
+    if v.has_several_lanes then perform fn.advance_lane(v, l, 1); end if;
+    p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(v.now_us)));
   elsif (v.gate).choice.needs_other_job or p_taken.retry_at is not null then
     -- The lane has left the probe to another lane, or has only jobs that must wait for a running one.
     p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(v.now_us)));
   else
-    -- The lane has ended jobs that were cancelled or too large, or has parked the jobs of a bulk call
-    -- (sealed-packs.sql). That counts as a turn, so that lanes with many such jobs do not keep the others out.
-    if v.has_several_lanes then perform fn.advance_lane(v, l, 1); end if;
+    -- The lane has ended jobs that were too large, or has parked the jobs of a bulk call (sealed-packs.sql).
     p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us));
   end if;
   return p_result;

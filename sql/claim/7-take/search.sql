@@ -96,7 +96,7 @@ begin
 end $$;
 
 -- The cancel of a large batch needs many seconds to reach all its jobs, and none may start meanwhile. So a claim ends
--- the ones that it meets. The jobs behind them wait for the next claim, because a FIFO lane's gate has not judged them.
+-- the ones that it meets. The jobs behind them wait for a later claim, because a FIFO lane's gate has not judged them.
 create function fn.up_to_cancelled(p_search fn.search, p_now timestamptz) returns fn.search language plpgsql as $$
 declare
   cancelled uuid[];
@@ -110,5 +110,6 @@ begin
   perform fn.end_jobs(fn.take_ready(cancelled), 'cancelled', 'cancelled', p_now);
   p_search.jobs := p_search.jobs[:first_nth - 1];
   p_search.has_all := false;
+  p_search.has_cancelled := true;
   return p_search;
 end $$;

@@ -86,7 +86,8 @@ begin
     next_costs => case when fits is not true then price.costs end, can_book => (room.booking).is_for_next_visit,
     is_drained => search.has_all and fits is true and room.left_tickets = 0 and pack.ends_visit is not true,
     left_tickets => room.left_tickets, retry_at => coalesce((room.booking).retry_at, search.retry_at), busy => false,
-    tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, is_spaced => false, hanging => search.hanging);
+    tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, is_spaced => false, hanging => search.hanging,
+    has_cancelled => search.has_cancelled);
 end $$;
 
 create function fn.costs_the_same(a fn.candidate, b fn.candidate) returns boolean language sql immutable as $$

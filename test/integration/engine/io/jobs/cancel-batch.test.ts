@@ -14,9 +14,12 @@ async function recordCancel({ database }, jobId) {
 }
 
 /** Claims often enough to pass some cancelled jobs. */
-async function claimOften(store) {
+async function claimOften(store, claim = () => store.claim()) {
   const claimed = [];
-  for (let claims = 0; claims < 12; claims++) claimed.push(...(await store.claim()));
+  for (let claims = 0; claims < 6; claims++) {
+    claimed.push(...(await claim()));
+    await store.database.query(`update sluice.lane_groups set opens_at = 'epoch'`);
+  }
   return claimed;
 }
 
@@ -87,8 +90,7 @@ t.test('the lanes of a cancelled batch leave other accounts their turn', async (
     await markBatchCancelled(store.database, 'default', id);
   }
   await store.addJobs({ count: 1, partitionKey: 'other' });
-  const claimed = [];
-  for (let claims = 0; claims < 5; claims++) claimed.push(...(await store.claim(1)).jobs);
+  const claimed = await claimOften(store, async () => (await store.claim(1)).jobs);
   t.same(
     claimed.map(({ partitionKey }) => partitionKey),
     ['other'],
@@ -111,7 +113,7 @@ t.test('a pack that has lost its response is not repeated with the job of a canc
   t.same(await store.names(response(502)), ['ab']);
   await store.later();
   await recordCancel(store, stopped.job_id);
-  t.same(await store.names(), []);
+  t.same(await claimOften(store), []);
   t.same(await store.states(), { held: 'a', cancelled: 'b' });
 });
 

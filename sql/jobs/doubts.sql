@@ -21,10 +21,10 @@ $$;
 create function fn.leaves_doubt(a sluice.attempts) returns boolean language sql stable as $$
   select case fn.effect_of(a)
     when 'in_doubt' then a.outcome <> 'error' or a.code = 'still_running'
-      or a.status >= 500 and (a.rule is null or fn.may_have_sent_key(a.job_id, a.started_at))
+      or fn.is_server_failure(a.status) and (a.rule is null or fn.may_have_sent_key(a.job_id, a.started_at))
     -- A 5xx that the upstream's `retry_statuses` omits fails the job like a refusal, but the call may have acted. This
     -- covers single calls with a key. For the others, the worker sets `outcome_unknown` if they are unsafe.
-    when 'refused' then a.status >= 500 and not fn.is_plain_503(a) and a.rule is null
+    when 'refused' then fn.is_server_failure(a.status) and not fn.is_plain_503(a) and a.rule is null
       and a.pack_id is null and a.accepted_status is null and fn.may_have_sent_key(a.job_id, a.started_at)
   end is true
 $$;

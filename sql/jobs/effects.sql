@@ -27,6 +27,11 @@ create function fn.effect_of(a sluice.attempts) returns text language sql immuta
   end
 $$;
 
+-- A 5xx, or a 408, which counts as a 504. As `isServerFailure` (src/system/job-values.ts).
+create function fn.is_server_failure(p_status int) returns boolean language sql immutable as $$
+  select p_status >= 500 or p_status = 408
+$$;
+
 -- Whether a response is a 503 that leaves no doubt (gateway-failure.ts).
 create function fn.is_plain_503(a sluice.attempts) returns boolean language sql immutable as $$
   select a.status = 503 and a.code is distinct from 'of_gateway'

@@ -7,11 +7,12 @@
 -- This file only finds the facts. The worker acts on them in earlier-call.ts and stored-error.ts
 -- (src/engine/decisions/outcome/doubts).
 
--- A 2xx or 4xx shows that the API has finished with the key, except for a 409 or 429. A stored error that the API has
--- `replayed` shows it too, unless it is a 409.
+-- A 2xx or 4xx shows that the API has finished with the key, except for a 408, 409 or 429. A stored error that the API
+-- has `replayed` shows it too, unless it is a 409.
 create function fn.finishes_key(a sluice.attempts) returns boolean language sql immutable as $$
   select case coalesce(a.status, a.late_status)  -- late_status: it came after the lease had ended
     when 409 then false
+    when 408 then a.code = 'replayed'
     when 429 then a.code = 'replayed'
     else a.code = 'replayed' or coalesce(a.status, a.late_status) / 100 in (2, 4)
   end is true
@@ -28,7 +29,7 @@ $$;
 
 -- As `gatewayTimeouts` (src/system/job-values.ts).
 create function fn.is_gateway_timeout(p_status int) returns boolean language sql immutable as $$
-  select p_status in (504, 524)
+  select p_status in (408, 504, 524)
 $$;
 
 -- The end times of the first and the last open call on which the API may still be working. Such a call got no response,
@@ -59,7 +60,7 @@ begin
                             where c.job_id = p_job and c.number > a.number and c.code = 'still_running'))
       from sluice.attempts a
       join sluice.jobs j on j.id = p_job
-     where a.job_id = p_job and a.status >= 500 and a.code is distinct from 'replayed'
+     where a.job_id = p_job and fn.is_server_failure(a.status) and a.code is distinct from 'replayed'
        and case fn.effect_of(a) when 'none' then false when 'refused' then a.rule is null else true end
        -- Leaves out calls under another key. Each bulk call (`pack_id`) has its own, and counts only while the job must
        -- repeat it (`sealed_pack`). A person's retry with a fresh key leaves out the calls before it.

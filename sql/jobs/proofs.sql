@@ -21,10 +21,10 @@ begin
   if a.pack_list is not null or a.code = 'listed' or a.accepted_status is not null then return true; end if;
   -- One of the upstream's `rules` has judged the response; a.rule is its index.
   if a.rule is not null then
-    return a.status < 500 or fn.effect_of(a) = 'refused' or fn.is_still_declared(a);
+    return not fn.is_server_failure(a.status) or fn.effect_of(a) = 'refused' or fn.is_still_declared(a);
   end if;
   -- A 5xx to a bulk call passes here: if its repeat is unsafe, the worker has set the job's `outcome_unknown` instead.
-  if a.status >= 500 then return fn.is_plain_503(a) or a.pack_id is not null; end if;
+  if fn.is_server_failure(a.status) then return fn.is_plain_503(a) or a.pack_id is not null; end if;
   -- Many servers redirect after they have applied a call, as in `mayFollowEffect`.
   return (a.status >= 300 and a.status not in (302, 303)) is true;
 end $$;

@@ -59,8 +59,8 @@ begin
              'isUnconfirmed', a.code = 'unconfirmed' is true, 'followsFailure', fn.follows_failure(p_job, a.epoch),
              'isAssumed', a.code = 'restored' is true,
              -- The API has replayed a stored 5xx for the idempotency key, so another repeat would get the same.
-             'isFutile', a.code = 'replayed' and a.status >= 500 and a.rule is null and a.pack_id is null
-                         and a.ended_at > coalesce(j.retried_at, '-infinity'),
+             'isFutile', a.code = 'replayed' and fn.is_server_failure(a.status) and a.rule is null
+                         and a.pack_id is null and a.ended_at > coalesce(j.retried_at, '-infinity'),
              'hasOpenRecord', (select true from sluice.reconciliations q
                                 where q.job_id = p_job and q.epoch > coalesce(a.epoch, 0)
                                   and q.verdict in ('held', 'unfinished') limit 1))  -- found, but the job did not end

@@ -43,8 +43,8 @@ begin
                                                   and a.code is distinct from 'stop_probe' then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
              where a.job_id = p_job and k.kind is not null
-               -- A bulk call that failed with a status below 500 is left out: it shows that the API works.
-               and (k.kind = 'failure' and a.pack_id is not null and a.status < 500
+               -- A bulk call that the API has refused, as with a 400, is left out: it shows that the API works.
+               and (k.kind = 'failure' and a.pack_id is not null and not fn.is_server_failure(a.status)
                     and a.code is distinct from 'unavailable') is not true
                and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
              order by k.kind, a.number) x);

@@ -184,7 +184,7 @@ begin
       -- Two kinds of call count although fn.is_refused may be true: a call whose work the API has accepted for later,
       -- and a bulk call that got a 5xx. Only the job's `outcome_unknown` records that they may have taken effect.
       where not fn.is_refused(x) or x.code = 'accepted'
-         or x.pack_id is not null and x.status >= 500 and fn.may_be_handled(x)
+         or x.pack_id is not null and fn.is_server_failure(x.status) and fn.may_be_handled(x)
      offset 0) a;
   -- Retention may have deleted a replaced job, so its replacement stores that time too (`inherited_doubt_at`). If the
   -- API has refused all calls, the end of the last one counts.

@@ -46,7 +46,7 @@ begin
      cross join lateral (
        select least(f.known_from, l.refused_since) as known_from,
               -- `targets` remembers a 5xx or a lack of response, unless a user's rule decided or `outage` is off.
-              l.is_target and coalesce(s.status, 500) >= 500 and s.rule is null
+              l.is_target and fn.is_server_failure(coalesce(s.status, 500)) and s.rule is null
                 and u.definition -> 'outage' is distinct from 'null' as is_remembered) k;
 end $$;
 

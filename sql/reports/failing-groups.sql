@@ -68,7 +68,8 @@ begin
      and (select count(*) from sluice.attempts a where a.job_id = j.id and fn.is_gateway_timeout(a.status)) > 1 then
     return p_status;
   end if;
-  statuses := array(select a.status from fn.undecided_calls(j.id) a where a.status >= 500 order by a.number desc);
+  statuses := array(select a.status from fn.undecided_calls(j.id) a
+                     where fn.is_server_failure(a.status) order by a.number desc);
   if cardinality(statuses) < 3 or fn.is_in_outage(j.lane_id, fn.at_us(fn.clock_us())) then return null; end if;
   return statuses[1];
 end $$;

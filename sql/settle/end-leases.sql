@@ -160,13 +160,13 @@ $$;
 -- These count as failures too:
 -- - a throttle with the status 503, or one beyond `max_throttles` (`begins_period`)
 -- - a lookup that is refused or has to wait (`is_uncounted`), so that the pauses between lookups grow
--- Only for bulk calls: one that is refused with a status below 500, and is retried in smaller calls (`pack_cap`), is no
+-- Only for bulk calls: one that is refused, as with a 400, and is retried in smaller calls (`pack_cap`), is no
 -- failure of its jobs.
 create function fn.failing_since_after(r sluice.running_jobs, o fn.outcome) returns timestamptz
 language sql stable as $$
   select coalesce(
     r.failing_since,
-    case when o.pack_cap is not null and o.status < 500 and o.begins_period is null then null
+    case when o.pack_cap is not null and not fn.is_server_failure(o.status) and o.begins_period is null then null
          when o.outcome in ('error', 'timeout', 'not_sent', 'unknown') or o.outcome = 'throttled' and o.status = 503
            or o.is_uncounted or o.begins_period
          then coalesce(r.booked_for, r.admitted_at) end)

@@ -1,4 +1,5 @@
 /** What the callers of an upstream's live calls got, and why. Errors come first. Shows nothing if there was no live call. */
+import { isServerFailure } from '../../system/job-values.ts';
 import type { History } from '../library/generated/api-types.ts';
 import { count, counted, shortCount } from './format.ts';
 import { type Column, Table } from './table.tsx';
@@ -58,5 +59,5 @@ function meaningOf(status: number): string {
   if (status < 400) return 'The API answered.';
   if (status === 401) return 'The API refused the credentials.';
   if (status === 429) return 'The API throttled the call.';
-  return `The API ${status < 500 ? 'refused the request' : 'failed'}. Its response to the caller has the details.`;
+  return `The API ${isServerFailure(status) ? 'failed' : 'refused the request'}. Its response to the caller has the details.`;
 }

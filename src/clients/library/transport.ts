@@ -6,7 +6,6 @@
  * request with 200 and `{"status":"ok"}`. The client of a command asks for `/v1/me` after its first success, finds no
  * `keys_enabled` there, and throws. So no command works with that program's responses.
  */
-import { gatewayTimeouts } from '../../system/job-values.ts';
 import { asProblem, bodyLimitAdvice, pageStart, SluiceConnectionError, SluiceError } from './errors.ts';
 import { jsonText } from './json-text.ts';
 import { pause, retryAfterMs, waitMs } from './retries.ts';
@@ -72,7 +71,7 @@ const defaultUrl = 'http://127.0.0.1:3000';
 /** Sluice writes these responses itself. Live calls and answers come from an API. */
 const ownPath = /^\/(?:v1|admin)\/(?!jobs\/[^/]+\/answer\b)/;
 /** Statuses of temporary failures: 429 and 503 from the service, the others from a proxy. */
-export const passingStatuses: ReadonlySet<number> = new Set([429, 502, 503, ...gatewayTimeouts]);
+export const passingStatuses: ReadonlySet<number> = new Set([429, 502, 503, 504, 524]);
 
 export class Transport {
   /** Without a slash at the end. */

@@ -4,7 +4,9 @@
  * Invariant: a step that sends a call has a proof, or a search before it. Following a step ends the problem, or leads to
  * another step. `requests.ts` builds its requests, and `words.ts` words them.
  */
+
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
+import { isGatewayTimeout, isServerFailure } from '../../system/job-values.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 
 /** A way to make the call again. */
@@ -79,7 +81,7 @@ export function isNewItem(send: Send): boolean {
 
 /** Only what would help. It does not ask what is safe. */
 function chooseSend(job: JobFacts, jobs: number): Send {
-  const isRefused = job.reason === 'rejected_by_upstream' && (job.status ?? 0) < 500;
+  const isRefused = job.reason === 'rejected_by_upstream' && !isServerFailure(job.status ?? 0);
   const keepsError = hasLastingError(job, jobs) || (job.isThrottledAlone && jobs <= maxSearches);
   if (job.hasStoredError || (keepsError && job.idempotencyHeader !== null)) {
     if (job.hasUnknownOutcome && !job.hasStoredError) return { is: job.keyOwner === null ? 'resubmit' : 'replace' };
@@ -97,5 +99,5 @@ function hasLastingError({ hasFailedAgain, status, isInDoubt }: JobFacts, jobs: 
   if (!hasFailedAgain || status === null) return false;
   // The API may be working under this key, and only a job in doubt gets a search.
   if ((status === 409 || status === 503) && !isInDoubt) return false;
-  return status < 502 || jobs <= maxSearches;
+  return (status < 502 && !isGatewayTimeout(status)) || jobs <= maxSearches;
 }

@@ -7,6 +7,7 @@
  */
 
 import { quoted } from '../../../system/errors.ts';
+import { isServerFailure } from '../../../system/job-values.ts';
 import type { Attempt, Job } from '../../library/generated/api-types.ts';
 import type { Calls } from '../calls/calls.ts';
 import { unlessGone } from '../expected-errors.ts';
@@ -119,8 +120,8 @@ function showsDoubt({ evidence, attempts }: Job): boolean {
 
 function leftDoubt({ outcome, status }: Attempt, at: number, all: readonly Attempt[]): boolean {
   if (status === null) return outcome !== 'not_sent';
-  // A 5xx other than 503 leaves the effect open. A later attempt can also reveal a hold: only a person repeats a call
+  // A 408, or a 5xx other than 503, leaves the effect open. A later attempt can also reveal a hold: only a person repeats a call
   // that got a 2xx, and a response that matched one of the user's rules may have been held by that rule.
   const isRepeated = at < all.length - 1 && outcome !== 'throttled';
-  return (status >= 500 && status !== 503) || (isRepeated && (status < 300 || all[at]!.rule !== null));
+  return (isServerFailure(status) && status !== 503) || (isRepeated && (status < 300 || all[at]!.rule !== null));
 }

@@ -3,7 +3,7 @@
  *
  * - A 2xx is a success.
  * - After a 429, the job goes again after the pause, and spends no attempt.
- * - A 5xx is retried if that is safe. A POST without an idempotency key may have taken effect, so a 500 holds the job.
+ * - A 5xx or 408 is retried if that is safe. A POST without an idempotency key may have taken effect, so it is held.
  * - A 401 stops the job's lane.
  * - Most other statuses fail the job.
  *
@@ -12,6 +12,7 @@
  * (`effect`).
  */
 
+import { isServerFailure } from '../../../system/job-values.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { allowedThrottles } from '../../model/definitions/retry-time.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
@@ -192,7 +193,7 @@ function waiting(call: AnsweredCall, next: Next): Settlement {
 
 /** Notes that a call which is unsafe to repeat may have taken effect: a proxy may send a 5xx after the API's work. */
 function markGatewayError({ job, upstream, reading }: AnsweredCall, decided: Settlement): Settlement {
-  const mayBeLost = reading.status >= 500 && reading.rule === null && isNeverRepeated(job, upstream);
+  const mayBeLost = isServerFailure(reading.status) && reading.rule === null && isNeverRepeated(job, upstream);
   return mayBeLost ? { ...decided, mayBeLost } : decided;
 }
 
@@ -212,7 +213,7 @@ function attempt(
     rule,
     retryAfterMs,
     retryAfterCapped,
-    ...(status >= 500 && { serverError: true }),
+    ...(isServerFailure(status) && { serverError: true }),
     ...(isOfGateway && { code: 'of_gateway', isFailurePage: isFailurePage(result.answer) }),
     ...(isOfGateway && meaning !== 'unavailable' && isBoundByAttempts(job, upstream) && { isNoRefusal: true }),
     ...(unmet !== undefined && { unmet }),
@@ -254,7 +255,7 @@ function hidesEffect({ job, upstream, reading: { status, declared }, isOfGateway
   if (declared || !isNeverRepeated(job, upstream)) return false;
   // Some redirects are sent after the work is done.
   if (mayFollowEffect(status)) return isUnsafeCall(job, upstream) && !isCallback(job);
-  return status >= 500 && effectOfError(status, isOfGateway) === 'in_doubt';
+  return isServerFailure(status) && effectOfError(status, isOfGateway) === 'in_doubt';
 }
 
 /** For the record of the attempt. */

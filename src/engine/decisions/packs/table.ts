@@ -10,6 +10,7 @@
  * The worker, the advice, and a new judgement of stored responses all use this file. docs/reference/packs.md lists the
  * common cases.
  */
+import { isServerFailure } from '../../../system/job-values.ts';
 import type { Meaning } from '../../model/definitions/rule.ts';
 import { effectOfError } from '../outcome/doubts/effect.ts';
 
@@ -74,7 +75,7 @@ export function fateOf(response: WholeResponse, { isRepeatable, isSealed, splitO
 
 /** Whether the API has turned the call away without working on it, as with a 429, a 401 or a 503. */
 function isNotHandled(meaning: WholeResponse['meaning'], status: number): boolean {
-  if (meaning === 'retry') return status < 500 || effectOfError(status) !== 'in_doubt';
+  if (meaning === 'retry') return !isServerFailure(status) || effectOfError(status) !== 'in_doubt';
   return meaning === 'throttle' || meaning === 'stop' || meaning === 'unavailable';
 }
 

@@ -104,7 +104,7 @@ function selectEarlierCalls(calls: string, condition: string): Statement {
      cross join lateral (select ${inheritsDoubtOfRows} as replaces, ${inDoubtOfRows} as is_in_doubt offset 0) own
      cross join lateral (
        select count(*), coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
-              array_agg(a.status) filter (where a.status >= 500 and a.rule is null) as statuses,
+              array_agg(a.status) filter (where ${fn}.is_server_failure(a.status) and a.rule is null) as statuses,
               array_agg(a.status) filter (where a.status < 400 and not ${fn}.leaves_doubt(a)) as unexplained,
               bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,
               bool_or(a.code = 'accepted') as is_accepted, bool_and((a.pack_id = job.sealed_pack) is true) as is_sealed,

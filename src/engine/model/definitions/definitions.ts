@@ -176,7 +176,7 @@ export const upstreamSchema = z.strictObject({
     .array(status)
     .nullable()
     .default(null)
-    .describe('Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe'),
+    .describe('Retried, even if that can double a POST without a key. null: 425, and a 408 or 5xx if that is safe'),
   rules: rulesSchema
     .default([])
     .describe('Rules that override the usual meaning of a status. The first rule that matches decides'),

@@ -89,7 +89,7 @@ t.test('repeats after a doubt are counted, and three 500s ask for the search', a
     warnings.push(advice.includes('{"method":"POST","status":500,"then":"hold"}'));
   }
   t.strictSame(warnings, [false, true]);
-  t.equal((await s.poll('500')).repeated, 2);
+  t.equal((await s.poll('500')).repeated, 3);
 });
 
 t.test('a withdrawn declaration proves nothing', async (t) => {

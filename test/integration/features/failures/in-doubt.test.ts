@@ -32,15 +32,15 @@ t.test('only evidence ends a doubt', async (t) => {
   await settle('refused-later', refused);
   await Promise.all([act('cancelled', 'cancel'), act('dismissed', 'dismiss'), act('waiting', 'retry')]);
   await putReceipt('reported');
-  const inDoubt = ['500', 'cancelled', 'dismissed', 'held', 'refused-later', 'waiting'];
+  const inDoubt = ['408', '500', 'cancelled', 'dismissed', 'held', 'refused-later', 'waiting'];
   t.strictSame(await names('/v1/jobs?in_doubt=true'), inDoubt);
-  t.strictSame(await names('/v1/jobs?in_doubt=false'), ['408', '503', 'refused', 'reported']);
-  t.strictSame(await names('/admin/dead-letter?in_doubt=false'), ['408', '503', 'refused']);
+  t.strictSame(await names('/v1/jobs?in_doubt=false'), ['503', 'refused', 'reported']);
+  t.strictSame(await names('/admin/dead-letter?in_doubt=false'), ['503', 'refused']);
   t.strictSame([(await job('cancelled')).in_doubt, (await job('refused')).in_doubt], [true, false]);
   const results = (await get('/v1/results')).body.items.filter((result) => result.in_doubt);
   t.strictSame(results.map((result) => result.idempotency_key).sort(), inDoubt.slice(0, -1));
   t.equal((await get('/v1/jobs?in_doubt=yes')).body.status, 400);
-  t.has(await send('/admin/dead-letter/dismiss', { filter: { in_doubt: false } }), { dismissed: 3 });
+  t.has(await send('/admin/dead-letter/dismiss', { filter: { in_doubt: false } }), { dismissed: 2 });
 });
 
 t.test('a replacement keeps the doubt after its cancel, and passes it on', async (t) => {

@@ -165,7 +165,7 @@ function drawFault(dice: Dice, has: Has, { bulk }: Api, isOrder: boolean): Fault
   if (dice.next() < 0.3)
     return { reply: dice.pick([401, 403, 429, 500, 503, 504, 'reset', 'timeout', 'no connection']) };
   const unclear = isListed ? 'short' : has.follow && isOrder ? 202 : 'reset';
-  return { reply: dice.pick(['reset', 'timeout', unclear, 500, 502, 503, 503, 504]), applies: 'all' };
+  return { reply: dice.pick(['reset', 'timeout', unclear, 408, 500, 502, 503, 503, 504]), applies: 'all' };
 }
 
 function drawPacks(dice: Dice, { bulk, refusal, isTerse, reorders, operations }: Api): Packs {

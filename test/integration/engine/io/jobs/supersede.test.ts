@@ -53,10 +53,10 @@ t.test('a value is not superseded while the API may still be working on it', asy
   await add(value('a1'));
   await work(timesOut);
   await add(value('a2'));
-  for (const status of [409, 429, 500, 503]) t.strictSame(await workAfter(1_000, answers(status)), ['a1']);
+  for (const status of [408, 409, 429, 500, 503]) t.strictSame(await workAfter(1_000, answers(status)), ['a1']);
   await add(value('a3'));
-  t.strictSame(await workAfter(1_000, answers(408)), ['a1']);
-  t.strictSame(await workAfter(1_000), ['a3'], 'the 408 shows that the API has finished');
+  t.strictSame(await workAfter(1_000, answers(425)), ['a1']);
+  t.strictSame(await workAfter(1_000), ['a3'], 'the 425 shows that the API has finished');
 });
 
 t.test('the newer value waits for ten minutes at most, and not at all without an idempotency header', async (t) => {

@@ -28,7 +28,8 @@ t.test('a job waits at a 409 only if a gateway may have sent its earlier 5xx', a
     'such a key after a plain 503': [{ key_ttl_s: 2 }, response(503), 'held'],
     'the 503 of the API': [{}, response(503, {}, { 'retry-after': '1' }), 'failed'],
     'a 502 that means unavailable': [{ rules: [{ status: 502, then: 'unavailable' }] }, response(502), 'failed'],
-    'a 408': [{}, response(408), 'failed'],
+    'a 408': [{}, response(408), 'scheduled'],
+    'a 425': [{}, response(425), 'failed'],
     'a rule for the 409': [{ rules: [{ status: 409, then: 'fail' }] }, response(504), 'failed'],
     'no idempotency header': [{ idempotency_header: null, on_unknown: 'resend' }, response(504), 'failed'],
   };

@@ -91,7 +91,8 @@ export function buildLiveRequest(
   const { timeout_ms: timeoutMs } = upstream;
   const key = () =>
     own[preparedOf(upstream).keyHeader ?? ''] || own['idempotency-key'] || `${derivedPrefix}${job.jobId}`;
-  const request = finishRequest(job, upstream, sources, { method, path, headers, body, declared, timeoutMs, key });
+  const draft = { method, path, headers, body, declared, timeoutMs, key, isLive: true };
+  const request = finishRequest(job, upstream, sources, draft);
   if ('kind' in request) return request;
   return refuseOtherOrganisation(own, request.headers, request.secrets) ?? request;
 }

@@ -46,6 +46,8 @@ export interface Draft extends Pick<OutboundRequest, 'method' | 'headers' | 'bod
   key(job: ClaimedJob): string;
   /** The request tells the user's own server about a batch, and is signed as a webhook. */
   readonly isCallback?: boolean;
+  /** The caller gets the response, so its request gets no `accept` header that it has not sent. */
+  readonly isLive?: boolean;
 }
 
 export function finishRequest(
@@ -63,11 +65,15 @@ export function finishRequest(
   const baseUrl = job.account?.baseUrl ?? withPathSecrets(upstream, sources, secrets);
   if (typeof baseUrl === 'object') return baseUrl;
   const url = targetUrl(upstream, baseUrl, target);
+  // A missing header should mean the same (RFC 9110, 12.5.1). But Rails takes it for HTML, and an action that responds only
+  // in JSON then answers 406 after it has done its work.
+  const hasDefaultAccept = headers.accept === undefined && !draft.isLive;
   const request: OutboundRequest = {
     tls,
     proxy: upstream.proxy,
     method,
-    headers,
+    headers: hasDefaultAccept ? { ...headers, accept: '*/*' } : headers,
+    hasDefaultAccept,
     body,
     secrets: querySecrets === undefined ? secrets : [...secrets, ...querySecretForms(querySecrets)],
     timeoutMs,

@@ -6,6 +6,8 @@ export interface OutboundRequest {
   readonly method: string;
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
+  /** No item, upstream or account has stated the `accept` header, so it says nothing about the expected response. */
+  readonly hasDefaultAccept?: boolean;
   /** A text is sent as UTF-8; null: no body. */
   readonly body: string | Buffer | null;
   /** The credentials have set fields in the body. */

@@ -273,6 +273,7 @@ function newTraceparent(): string {
   return `00-${hex.slice(0, 32)}-${hex.slice(32, 48)}-00`;
 }
 
-function acceptOf({ headers, body }: OutboundRequest): string | undefined {
-  return impliedAccept(headers.accept, body === null ? undefined : headers['content-type']);
+function acceptOf({ headers, body, hasDefaultAccept }: OutboundRequest): string | undefined {
+  const stated = hasDefaultAccept ? undefined : headers.accept;
+  return impliedAccept(stated, body === null ? undefined : headers['content-type']);
 }

@@ -11,13 +11,14 @@ import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.
 import { readHeldInPacks } from './queries.ts';
 import { retryable, retryableIn } from './retry.ts';
 import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
-import { warnOfDoubts, warnOfSkips, warnOfUnwanted } from './retry-warnings.ts';
+import { warnOfDoubts, warnOfPacks, warnOfSkips, warnOfUnwanted } from './retry-warnings.ts';
+import { findWholePacks } from './whole-packs.ts';
 
 interface RetryOptions {
   readonly freshKey?: boolean;
   readonly lookOnly?: boolean | undefined;
   readonly isProven?: boolean | undefined;
-  /** Skips the held jobs of a sealed pack unless it retries them all, because they would go under a new key. */
+  /** Takes the held jobs of a sealed pack only together, even if the pack cannot keep its key. */
   readonly keepsPacks?: boolean;
 }
 
@@ -49,7 +50,12 @@ export function retryAction(options: RetryOptions): JobAction {
         changed: jobs.filter((_, at) => outcomes[at]!.kind === 'retried'),
         overtaken: outcomes.filter(({ kind }) => kind === 'overtaken').length,
         inDoubt: doubts.length,
-        warnings: { ...warnOfDoubts(doubts), ...warnOfUnwanted(unwanted), ...warnOfSkips(idsOf(jobs), outcomes) },
+        warnings: {
+          ...warnOfDoubts(doubts),
+          ...warnOfPacks(partialPacks),
+          ...warnOfUnwanted(unwanted),
+          ...warnOfSkips(idsOf(jobs), outcomes),
+        },
         partialPacks,
       };
     },
@@ -59,7 +65,7 @@ export function retryAction(options: RetryOptions): JobAction {
 async function chooseJobs(retry: Retry, selected: readonly SelectedJob[]): Promise<Choice> {
   const wanted = selected.filter((job) => !isUnwanted(job, retry.filter));
   if (retry.lookOnly) return { jobs: wanted, doubts: [], partialPacks: [] };
-  const { skippedPacks, partialPacks } = await checkPacks(retry, retry.keepsPacks ? selected : []);
+  const { skippedPacks, partialPacks } = await checkPacks(retry, selected);
   const jobs = wanted.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
   if (namesDoubts(retry.filter)) return { jobs, doubts: [], partialPacks };
   const doubts = await findRepeats(retry, idsOf(selected));
@@ -118,14 +124,22 @@ export async function selectAmong(
  * the cause, and not a dismissal. A job that has ended needs no check, because a claim holds it unless its pack can go.
  */
 async function checkPacks(
-  run: Run,
+  run: Retry,
   jobs: readonly SelectedJob[],
 ): Promise<{ skippedPacks: string[]; partialPacks: string[] }> {
   const skippedPacks: string[] = [];
   const partialPacks: string[] = [];
-  const selectsAll = async (jobIds: readonly string[], notDismissed: boolean) =>
-    (await selectAmong(run, jobIds, { notDismissed })).length === jobIds.length;
-  const packs = new Set(jobs.filter(({ state }) => state === 'held').flatMap(({ sealedPack }) => sealedPack ?? []));
+  const named = run.filter.jobIds && new Set(run.filter.jobIds);
+  const selectsAll = async (jobIds: readonly string[], notDismissed: boolean) => {
+    if (named && !jobIds.every((id) => named.has(id))) return false;
+    const found = await selectAmong(run, jobIds, { notDismissed });
+    return ((await run.narrow?.(found)) ?? found).length === jobIds.length;
+  };
+  // A proven retry needs no check either: its jobs are held again if a part of their pack is missing.
+  const held = run.isProven ? [] : jobs.filter(({ state, sealedPack }) => state === 'held' && sealedPack !== null);
+  const packs = new Set(
+    run.keepsPacks ? held.map(({ sealedPack }) => sealedPack!) : await findWholePacks(run.database, idsOf(held)),
+  );
   for (const { packId, jobIds } of packs.size === 0 ? [] : await readHeldInPacks(run.database, [...packs])) {
     if (await selectsAll(jobIds, true)) continue;
     skippedPacks.push(packId);

@@ -23,6 +23,16 @@ export function warnOfDoubts([first]: readonly string[]): Warnings {
   return { in_doubt: `${skips} Decide about each job in doubt before you retry the rest. ${nextStep(first)}` };
 }
 
+export function howToRetryPack(packId: string): string {
+  const body = JSON.stringify({ filter: { state: 'held', pack_id: packId } });
+  return `A part of a pack would get a new key, so the API could apply it twice. To repeat the whole pack under its key, send POST /v1/jobs/retry with ${body}`;
+}
+
+export function warnOfPacks([first]: readonly string[]): Warnings {
+  if (first === undefined) return {};
+  return { packs: `This retry skips each held pack of which it selects only some jobs. ${howToRetryPack(first)}` };
+}
+
 export function warnOfUnwanted([first]: readonly { readonly state: string }[]): Warnings {
   if (first === undefined) return {};
   return {

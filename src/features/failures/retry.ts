@@ -8,7 +8,8 @@ import { ProblemError } from '../../system/errors.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type RetryableState, type RetryOutcome, type RetryRequest, retryJobs } from './retry-jobs.ts';
-import { lookOnlyRule } from './retry-warnings.ts';
+import { howToRetryPack, lookOnlyRule } from './retry-warnings.ts';
+import { findWholePacks } from './whole-packs.ts';
 
 export const retryable: readonly RetryableState[] = ['failed', 'cancelled', 'expired', 'held'];
 
@@ -21,6 +22,7 @@ export function retryableIn({ states }: JobFilter): RetryableState[] {
  * impossible:
  * - The job has succeeded, is still active or was erased.
  * - A fresh key is requested, but the outcome of a call is unknown, and the API has not replayed a stored error.
+ * - The job is held with a pack that can go again under its key.
  * - `lookOnly` is requested, but no lookup can decide the job.
  * - The upstream is deleted, or excludes the tenant.
  * - The key was forgotten, and another job has it now.
@@ -34,6 +36,8 @@ export async function retryJob(
   options: Pick<RetryRequest, 'freshKey' | 'lookOnly'>,
 ): Promise<JobView> {
   await getJob(deps, tenant, jobId);
+  const [packId] = options.lookOnly ? [] : await findWholePacks(deps.database, [jobId]);
+  if (packId !== undefined) throw notAllowed('held', `so is the rest of its pack. ${howToRetryPack(packId)}`);
   const request = { tenant, jobIds: [jobId], from: retryable, ...options, escapesStoredError: true, dismissed: true };
   const [outcome] = await retryJobs(deps.database, request);
   deps.notifyWorkers?.();

@@ -99,7 +99,7 @@ export async function jobInterventionsPlugin(app: FastifyInstance, deps: ActionD
         operationId: 'retryJob',
         summary: 'Retry a job',
         description:
-          'Makes a `failed`, `cancelled`, `expired` or `held` job `ready` again, or `scheduled` if its `run_at` is in the future. Removes an `expires_at` that has passed, and resets `attempts_used` and `throttles`. The job keeps its key, and attempt numbers continue. By retrying a `held` job, you allow its call to be sent again. In any other state, the response is 409 with the `state`.',
+          'Makes a `failed`, `cancelled`, `expired` or `held` job `ready` again, or `scheduled` if its `run_at` is in the future. Removes an `expires_at` that has passed, and resets `attempts_used` and `throttles`. The job keeps its key, and attempt numbers continue. By retrying a `held` job, you allow its call to be sent again. In any other state, the response is 409 with the `state`. So it is for a job whose held pack can be repeated under its key.',
         tags: ['jobs'],
         params: jobParameter,
         body: retryRequestSchema,

@@ -30,9 +30,8 @@ t.test('a retry of all held jobs repeats their pack with the same key and bytes'
   const { page, errors, sees } = await openBrowser(t, { width: 1280, height: 800 });
   await page.goto(`${url}/#/jobs?state=held`);
   await page.getByRole('link', { name: /event-19$/ }).click();
-  await page.getByRole('button', { name: 'Retry…' }).click();
-  await sees('A retry of this job alone does not keep the key of its pack.');
-  await page.keyboard.press('Escape');
+  await sees('The job is held with its whole pack.');
+  t.equal(await page.getByRole('button', { name: 'Retry…' }).count(), 0);
 
   await page.goto(`${url}/#/jobs?state=held`);
   const name = 'Retry all matching held jobs';

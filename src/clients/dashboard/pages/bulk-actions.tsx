@@ -95,8 +95,8 @@ function Plan({ verb, jobs, byState }: PlanProps) {
       {verb === 'retry' && inDoubt > 0 && (
         <p>
           {needsRedrive(jobs)
-            ? 'A pack that has an idempotency key keeps its key only if all its jobs are among these.'
-            : 'The jobs are retried one by one, so a pack does not keep its key.'}
+            ? 'A pack that can keep its idempotency key is retried only if all its jobs are among these.'
+            : 'The jobs are retried one by one, so a pack that can keep its idempotency key stays held.'}
         </p>
       )}
     </>

@@ -1,4 +1,4 @@
-/** A person may always retry one job. Unless the service advises exactly that, the button first shows the risk and the advice. */
+/** The button that retries one job. Unless the service advises exactly that, it first shows the risk and the advice. */
 import { type Advised, advisedRetry, allowsPlainRetry } from '../../library/advice/advised-retry.ts';
 import type { Job } from '../../library/generated/api-types.ts';
 import { Action } from '../action.tsx';
@@ -32,6 +32,8 @@ export function Retry({ path, job, advised }: RetryProps) {
     if (job.retry_polls) return 'Sluice polls again.';
     return 'The job will run again.';
   };
+  // The service takes this job only with its whole pack.
+  if (advised.step === 'retry_pack') return <AdvisedAction advised={advised} state={job.state} />;
   return (
     <>
       {!isSafe && !needsFreshKey && <AdvisedAction advised={advised} state={job.state} />}

@@ -41,7 +41,7 @@ export async function carryOut(
 ): Promise<string[]> {
   const notes: string[] = [];
   for (const key of steps.doneKeys) await client.putReceipt(key, evidence, { signal }).catch(unlessMovedOn);
-  for (const jobId of steps.listedJobs) await client.retryJob(jobId, { signal }).catch(unlessMovedOn);
+  notes.push(...(await retryListed(client, steps.listedJobs, signal)));
   for (const state of steps.retried) {
     // `--retry` alone skips the failed jobs that are in doubt. With `--retry-held`, they are retried too. They go
     // first, because later jobs would otherwise overtake them.
@@ -59,7 +59,28 @@ export async function carryOut(
   return notes;
 }
 
+/** The service takes a held pack only as a whole. Returns what it has said about the packs that the list names in part. */
+async function retryListed(client: SluiceClient, jobIds: readonly string[], signal: AbortSignal): Promise<string[]> {
+  const refusals = new Map<string, string[]>();
+  for (const jobId of jobIds) {
+    try {
+      await client.retryJob(jobId, { signal });
+    } catch (error) {
+      unlessMovedOn(error);
+      if (error.problem.state !== 'held') continue;
+      const { pack_id, pack_size } = (await client.getJob(jobId, { signal })).attempts.at(-1) ?? {};
+      if (pack_id == null) continue;
+      const listed = [...(refusals.get(pack_id) ?? []), `A listed call is not sent, because ${error.problem.detail}`];
+      refusals.set(pack_id, listed);
+      if (listed.length !== pack_size) continue;
+      refusals.delete(pack_id);
+      await client.retryJobs({ state: 'held', pack_id }, { signal });
+    }
+  }
+  return [...refusals.values()].map(([first]) => first!);
+}
+
 /** The state of the job has changed since the plan. */
-function unlessMovedOn(error: unknown): void {
+function unlessMovedOn(error: unknown): asserts error is SluiceError {
   if (!(error instanceof SluiceError && error.code === 'conflict')) throw error;
 }

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { markUncalled } from '../../../../../src/engine/io/claim/leases.ts';
 import { reap } from '../../../../../src/engine/worker/maintenance.ts';
+import { retryJobs } from '../../../../../src/features/failures/retry-jobs.ts';
 import { systemClock } from '../../../../../src/system/clock.ts';
 import { element, elements, lost, response, usePackedJobs } from '../../../../support/packed-jobs.ts';
 
@@ -95,18 +96,22 @@ t.test('if its seal breaks, a repeatable job joins another pack', async (t) => {
   t.not(next!.key, first!.key);
 });
 
-t.test('a retry of all held jobs keeps the key and the bytes, and a retry of one does not', async (t) => {
-  const { store, first } = await sealed(t, { retry: { max_attempts: 1 } });
-  await store.act('d', 'cancel');
-  t.equal((await store.states()).held, 'abc');
-  t.equal((await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } })).redriven, 3);
-  t.strictSame(await store.work(lost), [first]);
-  await store.act('b', 'retry');
-  const [alone] = await store.work();
-  t.equal(alone!.body, '{"inputs":[{"id":"b"}]}');
-  t.not(alone!.key, first!.key);
-  t.equal((await store.states()).held, 'ac');
-});
+t.test(
+  'a retry of all held jobs keeps the key and the bytes, and a retry of one from a broken pack does not',
+  async (t) => {
+    const { store, first } = await sealed(t, { retry: { max_attempts: 1 } });
+    await store.act('d', 'cancel');
+    t.equal((await store.states()).held, 'abc');
+    t.equal((await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } })).redriven, 3);
+    t.strictSame(await store.work(lost), [first]);
+    await store.act('c', 'cancel');
+    await store.act('b', 'retry');
+    const [alone] = await store.work();
+    t.equal(alone!.body, '{"inputs":[{"id":"b"}]}');
+    t.not(alone!.key, first!.key);
+    t.equal((await store.states()).held, 'a');
+  },
+);
 
 t.test('the jobs of a sealed pack wait for a bulk retry that has not reached them all', async (t) => {
   const { store, first } = await sealed(t, { retry: { max_attempts: 1 } });
@@ -114,7 +119,13 @@ t.test('the jobs of a sealed pack wait for a bulk retry that has not reached the
   await store.database.query(
     `insert into sluice.bulk_retries values (gen_random_uuid(), 'default', now(), 'infinity')`,
   );
-  await store.act('c', 'retry');
+  await retryJobs(store.database, {
+    tenant: 'default',
+    jobIds: [store.ids.get('c')!],
+    from: ['held'],
+    freshKey: false,
+    dismissed: false,
+  });
   t.strictSame(await store.work(), []);
   for (const name of 'ab') await store.act(name, 'retry');
   t.strictSame(await store.work(), [first]);

@@ -4473,7 +4473,7 @@ export interface Upstream {
    */
   success_statuses: number[] | null;
   /**
-   * Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe
+   * Retried, even if that can double a POST without a key. null: 425, and a 408 or 5xx if that is safe
    * @default null
    */
   retry_statuses: number[] | null;
@@ -4955,7 +4955,7 @@ export interface UpstreamDefinitionInput {
    */
   success_statuses?: number[] | null;
   /**
-   * Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe
+   * Retried, even if that can double a POST without a key. null: 425, and a 408 or 5xx if that is safe
    * @default null
    */
   retry_statuses?: number[] | null;
@@ -5225,7 +5225,7 @@ export interface UpstreamPatchInput {
   cooldown_s?: number | null;
   /** The statuses of a success; null: any 2xx */
   success_statuses?: number[] | null;
-  /** Retried, even if that can double a POST without a key. null: 408, 425, and a 5xx if that is safe */
+  /** Retried, even if that can double a POST without a key. null: 425, and a 408 or 5xx if that is safe */
   retry_statuses?: number[] | null;
   /**
    * Rules that override the usual meaning of a status. The first rule that matches decides

@@ -47,7 +47,7 @@ for (const [fault, code, trouble, cause] of [
   ['warns', 5, 'in_doubt', 'may have taken effect'],
   ['loses_response', 5, 'held', 'may have taken effect'],
   [503, 1, 'failed', 'has failed'],
-  [408, 1, 'failed', 'has failed'],
+  [408, 5, 'held', 'may have taken effect'],
 ] as const) {
   t.test(`after a first create that meets ${fault}, nothing else is written`, async (t) => {
     const { night, shop } = await setupCut(t, oldestTwo);

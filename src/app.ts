@@ -30,6 +30,7 @@ import { acceptClientHabits } from './http/client-habits.ts';
 import { Cursors } from './http/cursor-seal.ts';
 import { addCursors } from './http/cursors.ts';
 import { addIntakeLimit } from './http/intake-limit.ts';
+import { addKeyRecheck } from './http/key-recheck.ts';
 import { addLoadShedding, type LoadLimits } from './http/load-shedding.ts';
 import { addReadShares, type ReadLimits } from './http/read-shares.ts';
 import { addRequestLog } from './http/request-log.ts';
@@ -94,7 +95,9 @@ export function buildApp(deps: AppDependencies, describeRoutes?: (app: FastifyIn
 
   const shutdown = refuseWhenClosing(app);
   addRequestLog(app, deps);
-  addAuth(app, { ...deps, identify: createIdentify(deps), readPlaces: createPlaceReader(deps) });
+  const identify = createIdentify(deps);
+  addAuth(app, { ...deps, identify, readPlaces: createPlaceReader(deps) });
+  addKeyRecheck(app, clock, identify);
   refuseUnknownParameters(app);
   refuseUnreadBodies(app);
   addBodyPace(app, clock, deps.bodyPace);

@@ -126,6 +126,6 @@ function bearerKeys({ headers: { authorization = '' } }: FastifyRequest): SentKe
 }
 
 /** Sets WWW-Authenticate, which is required for a 401 and optional for a 403 (RFC 6750, section 3). */
-function challenge(reply: FastifyReply, ...more: readonly string[]): void {
+export function challenge(reply: FastifyReply, ...more: readonly string[]): void {
   reply.header('www-authenticate', `Bearer ${['realm="sluice"', ...more].join(', ')}`);
 }

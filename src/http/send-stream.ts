@@ -31,9 +31,28 @@ export function sendStream(
     // Fastify sets the headers just before it pipes the body.
     reply.headers(unbuffered).raw.once('pipe', () => reply.raw.flushHeaders());
   }
+  if (typeof request.keyReadMs === 'number') bytes = whileKeyExists(reply, bytes);
   const body = Readable.from(bytes, { objectMode: false });
   body.once('error', () => resetIfUnframed(reply.raw));
   return reply.send(body) as never;
+}
+
+/** Breaks the response off once its key is deleted. A client that comes back gets a 401. */
+async function* whileKeyExists(
+  { request, raw }: FastifyReply,
+  pieces: AsyncGenerator<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  for await (const piece of pieces) {
+    try {
+      await request.recheckKey();
+    } catch {
+      // A thrown error would wait for the end of `pieces`, which may wait for news until the connection closes.
+      request.problemCode = 'unauthorized';
+      if (!resetIfUnframed(raw)) raw.destroy();
+      return;
+    }
+    yield piece;
+  }
 }
 
 async function* withHeartbeat(

@@ -35,7 +35,7 @@ export async function getApiKey({ database }: ApiKeyDependencies, id: string): P
   return key;
 }
 
-/** Once this returns, no replica accepts the key. Requests in progress finish. Throws ProblemError `not_found`. */
+/** Once this returns, no replica accepts the key. Its open requests end (http/key-recheck.ts). Throws ProblemError `not_found`. */
 export async function deleteApiKey({ database }: ApiKeyDependencies, id: string): Promise<void> {
   if (!isUuid(id) || !(await removeApiKey(database, id))) throw unknownId();
 }

@@ -104,7 +104,7 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
         operationId: 'deleteApiKey',
         summary: 'Delete an API key',
         description:
-          'After the response, every replica refuses the key. Requests in progress finish, including streams. The tenant keeps its batches and jobs.',
+          'After the response, every replica refuses the key. Its open streams and waiting requests end, but live calls finish. The tenant keeps its batches and jobs.',
         tags,
         params: idParameter,
         response: { 204: z.null().describe('Deleted') },

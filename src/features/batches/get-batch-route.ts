@@ -74,6 +74,7 @@ export function getBatchRoute(app: FastifyInstance, { counts, watches, closing }
       const seconds = wait ?? preferred ?? 0;
       const name = { tenant: request.principal.tenant, batchId: request.params.batch_id };
       const batch = seconds > 0 ? await waitForEnd(name, seconds, reply) : await counts.read(name.tenant, name.batchId);
+      if (seconds > 0) await request.recheckKey();
       if (preferred !== undefined) reply.header('preference-applied', `wait=${preferred}`);
       return showProgress(batch);
     },

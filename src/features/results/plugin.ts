@@ -28,6 +28,7 @@ export async function resultsPlugin(app: FastifyInstance, deps: FeedDependencies
       const { signal, release } = untilGone(reply as unknown as FastifyReply, closing);
       const asked = { ...query, tenant: request.principal.tenant, waitMs: wait * 1000 };
       const page = await feed.read(asked, request.reading, signal).finally(release);
+      await request.recheckKey();
       return reply.type('application/json; charset=utf-8').send(page as never);
     },
   );

@@ -26,6 +26,8 @@ export interface IncomingStream extends Omit<BatchToInsert, 'items'> {
   readonly stop: AbortController;
   /** Memory for lines that are not stored yet. */
   readonly memory: MemoryShare;
+  /** Throws if the API key of the stream has been deleted. */
+  recheckKey(): Promise<void>;
 }
 
 export interface OpenBatch {

@@ -122,6 +122,7 @@ export class StreamIntake {
 
   /** Answers stored lines first, and then the others. */
   async #answer(chunk: readonly StreamLine[]): Promise<void> {
+    await this.#stream.recheckKey();
     const again = Math.min(chunk.length, Math.max(0, this.#batch.stored - this.#count));
     if (again > 0) await this.#answerAgain(chunk.slice(0, again));
     const { chunkTurns } = this.#deps;
@@ -200,6 +201,8 @@ export class StreamIntake {
     const { database, clock } = this.#deps;
     while (!this.#done) {
       await this.#over.wait(renewMs);
+      // A silent stream with a deleted key must not keep the batch from another key.
+      if (!this.#done) await this.#stream.recheckKey();
       const nowMs = clock.monotonicMs();
       if (this.#done || nowMs - this.#storedMs < renewMs || nowMs - this.#heardMs > silentMs) continue;
       try {

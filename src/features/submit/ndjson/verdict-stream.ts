@@ -114,7 +114,10 @@ function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, re
   const stop = new AbortController();
   const memory = new MemoryShare(deps.memory, tenant);
   const apiKeyId = request.principal.key;
-  return { ...parameters, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request), stop, memory };
+  const traceparent = readTraceparent(request);
+  // Once a deletion is confirmed to the operator, no new line may be stored. So no earlier read is trusted.
+  const recheckKey = () => request.recheckKey(0);
+  return { ...parameters, tenant, apiKeyId, requestKey, traceparent, stop, memory, recheckKey };
 }
 
 /**

@@ -35,11 +35,13 @@ create function fn.is_synchronous() returns boolean language sql stable as $$
 $$;
 
 -- Closes each limit until a full window would have emptied. Accounts can have their own sizes of a limit, and the size
--- that takes longest counts. A limit that is already closed for longer stays so.
+-- that takes longest counts. A limit that is already closed for longer stays so. Without its time zone, the end of a
+-- calendar window is unknown, so it is closed for a whole period.
 create function fn.close_all_limits(p_now_us bigint) returns void language plpgsql as $$
 begin
   perform fn.close_limit(y.name, '', y.until, 'failover', p_by_operator => false)
-     from (select x.name, fn.at_us(max(fn.full_window_ends_us(r, p_now_us))) as until
+     from (select x.name, fn.at_us(max(case when fn.has_lost_zone(r) then p_now_us + r.per_seconds * 1000000::bigint
+                                            else fn.full_window_ends_us(r, p_now_us) end)) as until
              from sluice.rate_limits x cross join fn.all_sizes(x) r
             -- 'fleet': all replicas share the window. A "job limit" is only the part of another limit that
             -- `live_reserve` leaves to jobs.

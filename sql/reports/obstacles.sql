@@ -337,6 +337,7 @@ $$;
 -- Finds the rate limits that delay these lanes.
 -- - `paused`: a person has paused the limit, or its size is 0.
 -- - `full`: the window has no room for the next job of any of these lanes.
+-- - `lost_zone`: the window does not renew, so `full` has no end.
 -- - `in_flight`: `max_in_flight` calls are running.
 -- - `saved`: the room is kept for a job that does not fit yet, so that cheaper jobs cannot starve it.
 -- A limit with the scope `process` has no stored window. A row that is left from an earlier scope is ignored.
@@ -358,7 +359,7 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
     left join lateral (select fn.window_roll(w, own.rule, fn.us_of(p_now)) as state
                         where w.limit_name is not null and (own.rule)."limit" > 0 offset 0) rolled on true
    cross join lateral (
-     select coalesce(fn.is_window_paused(w, own.rule), false) as is_paused,
+     select coalesce(fn.is_window_paused(w, own.rule), false) as is_paused, fn.has_lost_zone(r) as has_lost_zone,
             case when w.limit_name is null then fn.at_us(fn.window_starts_us(own.rule, fn.us_of(p_now)))
                  when (own.rule)."limit" > 0
                  then fn.opens_at(rolled.state, own.rule, fn.us_of(p_now), a.cost) end as opens_at,
@@ -369,10 +370,15 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
       -- `live_reserve` adds a second, smaller limit named `…~jobs`. A size of 0 is not reported again for that one.
       where x.is_paused and (w.paused or not fn.is_job_limit(a.name))
      union all
-     select * from fn.new_finding('full', 'limit', a.name, a.account, until => x.opens_at, rank => fn.ms_of(x.opens_at),
+     select * from fn.new_finding('full', 'limit', a.name, a.account, rank => fn.ms_of(x.opens_at),
+                              until => case when not x.has_lost_zone then x.opens_at end,
                               -- Short waits are reported apart, so that they do not hide long ones.
                               variant => (x.opens_at > p_now + interval '2 seconds')::text)
       where not x.is_paused and x.opens_at > p_now and x.opens_at < 'infinity'
+     union all
+     select * from fn.new_finding('lost_zone', 'limit', fn.parent_limit(a.name), null,
+                                  jsonb_build_object('timezone', r.timezone))
+      where x.has_lost_zone
      union all
      select * from fn.new_finding('in_flight', 'limit', a.name, a.account, jsonb_build_object('calls', x.calls)) where x.calls >= r.max_in_flight
      union all
@@ -380,7 +386,7 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
       -- A lane that found no room also counts if the window has room by now. But a window without a row is empty, so
       -- the lane's note is then outdated.
       where (a.is_saved or a.is_saved is not null and w.limit_name is not null)
-        -- None of the three findings above applies.
+        -- The window is not paused or full, and more calls may be in flight.
         and (x.is_paused or x.opens_at > p_now or x.calls >= r.max_in_flight) is not true) f
 $$;
 

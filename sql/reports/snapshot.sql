@@ -380,7 +380,8 @@ language sql stable as $$
      select min(fn.window_room(w, own)) filter (where own."limit" is not null) as room,
             (array_agg(fn.window_largest_cost(own) order by fn.window_room(w, own)) filter (where own."limit" > 0))[1] as capacity,
             count(*) as windows,
-            min(fn.opens_at(w, own, fn.us_of(p_now), 1)) filter (where fn.window_room(w, own) < 1) as opens_at
+            min(fn.opens_at(w, own, fn.us_of(p_now), 1)) filter (where fn.window_room(w, own) < 1
+                                                                   and not fn.has_lost_zone(own)) as opens_at
        from (select y from sluice.rate_windows y where y.limit_name = r.name limit 1000) s
       cross join lateral fn.sized(r, (s.y).partition_key) own cross join lateral fn.window_roll(s.y, own, fn.us_of(p_now)) w) x
 $$;

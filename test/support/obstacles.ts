@@ -54,6 +54,7 @@ export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
   pace: { ...paced, is: 'pace', per_second: 0.001, until },
   concurrency: { ...paced, is: 'concurrency', per_second: 2.5, max_in_flight: 5, room: 0 },
   full: { ...limit, is: 'full', until },
+  lost_zone: { ...limit, is: 'lost_zone', timezone: 'US/Eastern' },
   in_flight: { ...limit, is: 'in_flight', calls: 2 },
   saved: { ...limit, is: 'saved' },
   retry_debt: { ...api, is: 'retry_debt', until, calls: 4, yields_until: null },

@@ -41,6 +41,7 @@ const rows = {
   stale:              { overview: ['stale', 'is_alerted'], step: 'Look in PostgreSQL for statements that wait for a lock or a standby, and read the log of Sluice.' },
   no_workers:         { poll: ['no_workers', 'is_asked'], overview: ['no_workers', 'is_alerted'], step: 'Start a worker with "sluice serve".' },
   unreadable:         { poll: ['service', 'is_asked'], overview: ['unreadable_definition', 'is_alerted'], step: unreadableRemedy },
+  lost_zone:          { poll: ['service', 'is_asked'], overview: ['unknown_time_zone', 'is_alerted'], step: 'Give the limit a time zone that PostgreSQL knows, such as America/New_York for US/Eastern, or install the missing zone on the database server.' },
   missed_permits:     { poll: ['service', 'is_asked'], overview: ['not_starting', 'is_alerted'], step: 'A permit lasts at most half the period of a rate limit. Give the limit a longer period if the API allows it, or move the workers closer to PostgreSQL.' },
   not_starting:       { overview: ['not_starting', 'is_alerted'], step: 'Worker slots are free: read the log of the workers.' },
   failover:           { overview: ['failover', 'reads'], step: 'Batches that were accepted just before may be lost, and calls may be repeated. Submit those batches again.' },

@@ -47,6 +47,8 @@ export function problemOf(obstacle: Obstacle, now: Date): Problem | null {
     case 'disk_full':
     case 'unreadable':
       return problem(obstacle.is, facts);
+    case 'lost_zone':
+      return problem(obstacle.is, { ...facts, cure: openLimit });
     case 'outcomes_unwritten':
       return problem(obstacle.is, { ...facts, jobs: obstacle.outcomes, cure: seeWorkers });
     case 'missed_permits':

@@ -184,6 +184,7 @@ export const problemKinds = {
   stale: 'the figures are old, so the state is unknown',
   no_workers: 'no worker is running',
   unreadable_definition: 'a stored definition has a field or a value that this version does not know',
+  unknown_time_zone: 'PostgreSQL does not know the time zone of a rate limit, so its quota does not renew',
   not_starting: 'jobs could start, but do not',
   stopped:
     'an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials',

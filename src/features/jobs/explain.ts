@@ -314,6 +314,8 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
     case 'overload':
       return obstacle.room > ahead.count ? null : ofLane;
     case 'full': {
+      const lost = facts.obstacles.find(({ is, name }) => is === 'lost_zone' && name === parentLimit(obstacle.name));
+      if (lost !== undefined) return { ...ofLane, detail: `${detail} ${detailOf(lost, facts)}` };
       const window = facts.windows.find(({ name }) => name === obstacle.name);
       return (window && windowWait(window, facts)) ?? ofLane;
     }

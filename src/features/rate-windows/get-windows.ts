@@ -20,6 +20,7 @@ import {
   windowStartedAtUs,
 } from '../../engine/model/windows/rate-window.ts';
 import { slotsOfLastPeriod } from '../../engine/model/windows/sliding-window.ts';
+import { parentLimit } from '../../system/job-limit.ts';
 import { showPause } from '../definitions/schemas.ts';
 import { type HideForeignId, hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { requireLimits } from './require-limit.ts';
@@ -60,8 +61,9 @@ async function getWindows(database: Database, tenant: string, names: readonly Wi
   return windows.map((window, index) => {
     const { obstacles, now, ...limit } = reports[index]!;
     const backlogAt = window.waitingJobs > 0 ? now : null;
+    const renews = !obstacles.some(({ is, name }) => is === 'lost_zone' && name === parentLimit(window.limit));
     return {
-      ...showUsage(window, { ...rules.get(window.limit)!, ...window.size }),
+      ...showUsage(window, { ...rules.get(window.limit)!, ...window.size }, renews),
       ...showCooldown(cooldowns[index]!, hideId),
       state: windowState(obstacles, limit, now, true),
       condition: limitCondition(obstacles, limit, now, { isOneWindow: true, backlogAt }),
@@ -74,13 +76,14 @@ async function getWindows(database: Database, tenant: string, names: readonly Wi
  * Turns a stored window into the fields of the API.
  * The row is as old as its last write, so the window is first rolled forward to the database's clock.
  */
-function showUsage(window: StoredWindow, rule: RateLimit) {
+function showUsage(window: StoredWindow, rule: RateLimit, renews: boolean) {
   const { nowUs } = window;
-  const state = rollWindow(window.state ?? emptyWindow(rule, nowUs), rule, nowUs);
+  const stored = window.state ?? emptyWindow(rule, nowUs);
+  const state = renews ? rollWindow(stored, rule, nowUs) : stored;
   const room = windowRoom(state, rule);
   const startedAtUs = windowStartedAtUs(state, rule);
   // The count of a calendar window is reset at the edge itself.
-  const growsAtUs = state.used > 0 ? windowOpensAtUs(state, { ...rule, slack_ms: 0 }, nowUs, room + 1) : null;
+  const growsAtUs = renews && state.used > 0 ? windowOpensAtUs(state, { ...rule, slack_ms: 0 }, nowUs, room + 1) : null;
   return {
     limit: window.limit,
     partition_key: window.partitionKey === '' ? null : window.partitionKey,

@@ -90,6 +90,8 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     }
     case 'full':
       return `The quota of ${name} is used up${words}${untilThen}.`;
+    case 'lost_zone':
+      return `The rate limit ${name} does not renew, because PostgreSQL does not know its time zone ${obstacle.timezone}.`;
     case 'in_flight':
       return `${obstacle.calls} ${obstacle.calls === 1 ? 'call is' : 'calls are'} in flight${words}, as many as max_in_flight of the rate limit ${name}.`;
     case 'saved':

@@ -63,7 +63,7 @@ const shortGapMs = 100;
 function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
   const { condition: state } = traitsOf(obstacle);
   if (state === undefined) return obstacle.is === 'order' ? conditionOfHead(obstacle, now) : null;
-  const isLong = Date.parse(obstacle.until!) > now.getTime() + flowingMs;
+  const isLong = obstacle.until === null || Date.parse(obstacle.until) > now.getTime() + flowingMs;
   if (state === 'exhausted' && !isLong) return null;
   const cause = [causeOf(obstacle, now), outlookOf(obstacle, now)].filter((each) => each !== null).join(' ');
   return condition(state, cause, state === 'cooling' || state === 'exhausted' ? obstacle.until : null);

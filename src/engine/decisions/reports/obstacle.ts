@@ -173,9 +173,11 @@ interface Details {
   };
   /**
    * A rate limit has no room for the next job in its current time window. `until`: when the first full window has room
-   * again.
+   * again; null: it has a `lost_zone`.
    */
   full: unknown;
+  /** PostgreSQL does not know the time zone of a calendar window, so the window keeps its count for ever. */
+  lost_zone: { readonly timezone: string };
   /** As many calls are running as a limit allows. */
   in_flight: { readonly calls: number };
   /** A rate limit has room, but keeps it for another job whose turn is earlier. */

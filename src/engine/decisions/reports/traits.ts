@@ -77,6 +77,7 @@ export const traitsTable: { readonly [Is in Obstacle['is']]: (obstacle: Obstacle
   concurrency: (pace) => ({ blocks: pace.room < 1, ends: 'itself', ...slowing(pace), wait: 'pace' }),
   overload: () => ({ blocks: false, ends: 'itself', condition: 'open', wait: 'pace' }),
   full: () => ({ blocks: true, ends: 'itself', condition: 'exhausted', state: 'exhausted', wait: 'window' }),
+  lost_zone: () => ({ blocks: false, ends: 'person', condition: 'open' }),
   in_flight: () => ({ blocks: true, ends: 'itself', wait: 'window' }),
   saved: () => ({ blocks: false, ends: 'itself', wait: 'window' }),
   retry_debt: () => ({ blocks: false, ends: 'itself', wait: 'retries' }),

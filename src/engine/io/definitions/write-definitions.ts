@@ -112,13 +112,13 @@ async function writeRateLimit(
   const columns = [...limitColumns.values(), 'revision'];
   try {
     // The call of `window_empty` only tests the limit, by building an empty counter for it. If the database cannot
-    // count under this limit, this change must fail, and not every later claim.
+    // count under this limit, this change must fail, and not every later claim. Likewise, `now()` tests its time zone.
     return await client.query(
       `insert into sluice.rate_limits (name, ${columns.join(', ')}) values ($1, ${columns.map((_, i) => `$${i + 2}`).join(', ')})
        on conflict (name) do update
           set ${columns.map((column) => `${column} = excluded.${column}`).join(', ')},
               deleted_at = null, updated_at = clock_timestamp()
-       returning updated_at, (${fn}.window_empty(rate_limits, '', ${fn}.clock_us())).used`,
+       returning updated_at, (${fn}.window_empty(rate_limits, '', ${fn}.clock_us())).used, now() at time zone timezone`,
       [name, ...fields.map((field) => limit[field] ?? null), revision],
     );
   } catch (error) {

@@ -54,6 +54,7 @@ const members: Record<Obstacle['is'], Row> = {
   pace: ['slowed', 'pace', 'slowed', 'slowed', 'open', true],
   concurrency: ['slowed', 'pace', 'slowed', 'slowed', 'open', true],
   full: ['exhausted', 'window', null, 'open', 'exhausted', true],
+  lost_zone: ['processing', null, 'unknown_time_zone', 'open', 'open', false],
   in_flight: ['processing', 'window', null, 'open', 'open', true],
   saved: ['processing', 'window', null, 'open', 'open', true],
   retry_debt: ['processing', 'retries', null, 'open', 'open', true],

@@ -40,7 +40,7 @@ t.test('only the limit that has lost its time zone stops renewing, and a problem
   t.match(poll.problems, strictly([{ title, needs_action: true, advice }]));
   t.match(poll.condition, strictly({ state: 'exhausted', until: null }));
   t.match(await get('/admin/rate-windows/daily'), strictly({ state: 'exhausted', remaining: 0, resets_at: null }));
-  t.match(JSON.stringify(await get(`/v1/jobs/${batch.items[8].job_id}/explain`)), title);
+  t.match(JSON.stringify(await get(`/v1/jobs/${batch.items[8].job_id}/explain`)), containing(title));
   for (const url of ['/admin/rate-limits', '/admin/rate-windows', '/admin/upstreams/api', '/v1/batches']) {
     t.equal((await app.inject(url)).statusCode, 200, url);
   }

@@ -327,12 +327,16 @@ $$;
 --   it.
 -- - A later job with the same ordering key is running or may have taken effect. The failure is then counted apart
 --   (`is_overtaken`), or not at all if that job has set a newer value.
+--
+-- `has_more`: the sample is full, and may have cut the count off. It reads each pair of tenant and upstream in rounds
+-- that double in size, so a pair with less than half the jobs of the largest pair was read to its end.
 create function fn.recent_failures(p_now timestamptz)
 returns table (tenant text, upstream text, reason text, status int, jobs bigint, job_id uuid, message text, first_at timestamptz,
-               is_overtaken boolean)
+               is_overtaken boolean, has_more boolean)
 language sql stable as $$
   with failure as (
-    select d.*, j.tenant, j.upstream, j.table_batch
+    select d.*, j.tenant, j.upstream, j.table_batch,
+           count(*) over (partition by d.tenant_upstream, date_trunc('hour', d.ended_at at time zone 'UTC')) as read
       from fn.sample_failed(p_now - interval '1 hour') d
      -- The pattern matches the keys that src/clients/spreadsheet gives to the rows of a table without a key column.
      cross join lateral (select y.tenant, y.upstream, case when y.idempotency_key ~ '^row-[0-9a-f]{32}(~|$)' then y.batch_id end as table_batch
@@ -342,7 +346,8 @@ language sql stable as $$
   overtaken as materialized (select * from fn.overtaken(array(select f.job_id from failure f)))
   select f.tenant::text, f.upstream::text, f.reason, f.status::int, count(*), (array_agg(f.job_id order by f.ended_at desc))[1],
          fn.start_of((array_agg(f.message order by f.ended_at desc))[1], 200), min(f.ended_at),
-         f.job_id in (select o.job_id from overtaken o) as is_overtaken
+         f.job_id in (select o.job_id from overtaken o) as is_overtaken,
+         (select count(*) >= 1000 from failure) and 2 * max(f.read) + 1 >= (select max(x.read) from failure x)
     from failure f left join rerun r on r.table_batch = f.table_batch
    where f.job_id not in (select o.job_id from overtaken o where o.is_outdated)
      and (r.id is null
@@ -368,17 +373,20 @@ begin
 end $$;
 
 -- Each rate limit with its fullest window. It reads up to 1,000 limits, and 1,000 windows of each. A capacity of
--- 2147483647 means that the limit has no size.
+-- 2147483647 means that the limit has no size. `refill`: what a token bucket gains in each period.
 create function fn.window_levels(p_now timestamptz)
-returns table (name text, by_partition boolean, upstreams text[], per int, capacity bigint, remaining bigint, windows bigint, opens_at timestamptz)
+returns table (name text, by_partition boolean, upstreams text[], per int, capacity bigint, remaining bigint,
+               windows bigint, opens_at timestamptz, refill int)
 language sql stable as $$
   select r.name::text, r.by_partition, c.upstreams, r.per_seconds, nullif(coalesce(x.capacity, fn.window_largest_cost(r)), 2147483647),
-         coalesce(x.room, case when r."limit" is not null then fn.window_largest_cost(r) end), x.windows, x.opens_at
+         coalesce(x.room, case when r."limit" is not null then fn.window_largest_cost(r) end), x.windows, x.opens_at,
+         case when r.algorithm = 'token_bucket' then coalesce(x.refill, r."limit") end
     from (select * from sluice.rate_limits y where y.deleted_at is null order by y.name limit 1000) r
     join fn.limit_coverage() c on c.name = r.name
    cross join lateral (
      select min(fn.window_room(w, own)) filter (where own."limit" is not null) as room,
             (array_agg(fn.window_largest_cost(own) order by fn.window_room(w, own)) filter (where own."limit" > 0))[1] as capacity,
+            (array_agg(own."limit" order by fn.window_room(w, own)) filter (where own."limit" > 0))[1] as refill,
             count(*) as windows,
             min(fn.opens_at(w, own, fn.us_of(p_now), 1)) filter (where fn.window_room(w, own) < 1
                                                                    and not fn.has_lost_zone(own)) as opens_at

@@ -33,6 +33,9 @@ const failoverNoticeMs = 86_400_000;
 /** Longer than the usual backoff of a job, so that an outage does not come and go between two attempts. */
 const quietOutageMs = 60_000;
 
+/** The snapshot reads at most so many held jobs, and so many suspects. */
+const maxRead = 10_000;
+
 const showHeld = { action: 'held_jobs', label: 'Show the held jobs' } as const;
 
 /** @param error why the snapshot could not be renewed; null: it could */
@@ -54,11 +57,11 @@ export function findProblems(snapshot: Snapshot, now: Date, error: unknown = nul
     ...(snapshot.unreadable ?? []).flatMap((obstacle) => problemOf(obstacle, now) ?? []),
     ...notStarting(snapshot),
     ...snapshot.live_refusals.map(liveRefused),
-    ...snapshot.blocking.map(orderBlocked),
+    ...snapshot.blocking.map((each) => orderBlocked(each, snapshot.jobs.held >= maxRead)),
     ...snapshot.callbacks.map(callbackFailing),
     ...inTurns(held(snapshot)),
     ...inTurns(failures.map(failed)),
-    ...suspects.map(suspect),
+    ...suspects.map((each) => suspect(each, sum(suspects) >= maxRead)),
     ...(failoverAt !== null && now.getTime() - failoverAt.getTime() < failoverNoticeMs
       ? [failover(failoverAt, now)]
       : []),
@@ -200,9 +203,9 @@ function liveRefused({ upstream, calls, result, reason, first_at: since }: LiveR
   return problem(result === 'unauthorized' ? 'live_unauthorized' : 'live_refused', { title, since, upstream }, advice);
 }
 
-function orderBlocked(group: Snapshot['blocking'][number]): Problem {
+function orderBlocked(group: Snapshot['blocking'][number], hasMore: boolean): Problem {
   const { upstream, jobs, is_overtaken, first_at: since } = group;
-  const title = `Later jobs for ${upstream} wait behind ${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held${is_overtaken ? ' and overtaken' : ''}.`;
+  const title = `Later jobs for ${upstream} wait behind ${hasMore ? 'at least ' : ''}${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held${is_overtaken ? ' and overtaken' : ''}.`;
   const decide = is_overtaken ? 'Dismiss each of them, because a retry is refused.' : 'Decide on each held job.';
   const facts = { ...group, title, since, cure: showHeld };
   return problem('behind_held', facts, decide, 'The later jobs then continue in order.');
@@ -229,17 +232,17 @@ function held(snapshot: Snapshot): Problem[] {
 }
 
 function failed(group: Snapshot['failures'][number]): Problem {
-  const { upstream, reason, status, message, jobs, is_overtaken } = group;
+  const { upstream, reason, status, message, jobs, is_overtaken, has_more } = group;
   const example = jobs > 1 && message !== null ? `for example “${message}”` : message;
   const overtaken = is_overtaken ? ` and ${jobs === 1 ? 'is' : 'are'} overtaken` : '';
-  const title = `${numberOfJobs(jobs)} for ${upstream} failed in the last hour${overtaken}${because(status, example ?? reason?.replaceAll('_', ' ') ?? null)}.`;
+  const title = `${has_more ? 'At least ' : ''}${numberOfJobs(jobs)} for ${upstream} failed in the last hour${overtaken}${because(status, example ?? reason?.replaceAll('_', ' ') ?? null)}.`;
   const facts = { ...group, title, since: group.first_at };
   return is_overtaken ? problem('failed_overtaken', facts) : problem('failed', facts, '');
 }
 
-function suspect(group: EndedJobs): Problem {
+function suspect(group: EndedJobs, hasMore: boolean): Problem {
   const { upstream, status, message, jobs, first_at: since } = group;
-  const title = `${numberOfJobs(jobs)} for ${upstream} succeeded with a response that looks like an error${because(status, message)}.`;
+  const title = `${hasMore ? 'At least ' : ''}${numberOfJobs(jobs)} for ${upstream} succeeded with a response that looks like an error${because(status, message)}.`;
   const advice = 'Look at the response, and decide what it means.';
   const cure = { action: 'suspects', label: 'Show the responses', advice } as const;
   return problem('suspects', { ...group, title, since, cure }, 'Look at the response.');

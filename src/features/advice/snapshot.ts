@@ -63,8 +63,10 @@ export interface Snapshot {
   /** See `fn.has_following_jobs`. */
   readonly has_following: boolean;
   readonly workers: { readonly live: number; readonly slots: number };
-  /** Of the last hour. */
-  readonly failures: ReadonlyArray<EndedJobs & MaybeOvertaken & { readonly reason: string | null }>;
+  /** Of the last hour. `has_more`: the count may be too low. */
+  readonly failures: ReadonlyArray<
+    EndedJobs & MaybeOvertaken & { readonly reason: string | null; readonly has_more?: boolean }
+  >;
   /** For these three, see sql/reports/held-jobs.sql. */
   readonly held: ReadonlyArray<
     Pick<JobGroup, 'tenant' | 'upstream' | 'jobs'> &
@@ -94,6 +96,7 @@ export interface Snapshot {
     readonly upstreams: readonly string[];
     readonly per: number;
     readonly capacity: number | null;
+    readonly refill: number | null;
     readonly remaining: number | null;
     readonly windows: number;
     readonly opens_at: string | null;

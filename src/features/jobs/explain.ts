@@ -394,9 +394,10 @@ function windowWait(
   }
   const needs = cost === 1 ? '' : `, but this job needs ${cost}`;
   const why = ahead.count === 0 ? needs : `, and it waits behind ${numberOfJobs(ahead.count)} of its lane`;
-  const period = rule.calendar ?? `${rule.per} s`;
+  const rate = `${rule.limit} per ${rule.calendar ?? `${rule.per} s`}`;
+  const size = capacity === rule.limit ? rate : `${capacity} at once, then ${rate}`;
   return is(
-    `the rate limit ${name} (${capacity} per ${period}) has ${room} left${why}`,
+    `the rate limit ${name} (${size}) has ${room} left${why}`,
     // The calls before it may be slow, so each counts until its slack has passed.
     windowLetsThroughAtUs(state, rule, nowUs, need, rule.slack_ms),
   );

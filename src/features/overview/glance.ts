@@ -39,6 +39,7 @@ export function glanceAtUpstreams({ waiting, running, failures, unreadable = [],
     grouped<Pick<JobGroup, 'upstream' | 'jobs'>>(rows, 'upstream'),
   );
   const busy = new Set([...failures, ...waiting, ...running].map(({ upstream }) => upstream));
+  const cutOff = new Set(failures.filter(({ has_more }) => has_more).map(({ upstream }) => upstream));
   const obstaclesOf = grouped(obstacles, 'name');
   const pausedLimits = obstacles.filter(({ is, kind }) => is === 'paused' && kind === 'limit');
   const isCalm = (row: { state: string; condition: { cause: string | null } }) =>
@@ -55,6 +56,7 @@ export function glanceAtUpstreams({ waiting, running, failures, unreadable = [],
         waiting_jobs: sum(waitingOf!(upstream)),
         running_jobs: sum(runningOf!(upstream)),
         failed_jobs: sum(failedOf!(upstream)),
+        has_more_failed: cutOff.has(upstream),
       };
     })
     .filter((row) => busy.has(row.upstream) || !isCalm(row))

@@ -72,9 +72,10 @@ export const overviewSchema = z
           until: instant.nullable().describe('When a cooldown ends; null: there is none'),
           waiting_jobs: count.describe('Jobs that are due'),
           running_jobs: count.describe('Jobs whose call is under way'),
-          failed_jobs: count.describe(
-            'Jobs that have failed in the last hour. Above 1,000 over all upstreams, the largest numbers are too low',
-          ),
+          failed_jobs: count.describe('Jobs that have failed in the last hour'),
+          has_more_failed: z
+            .boolean()
+            .describe('`failed_jobs` may be too low, because Sluice reads only 1,000 failures'),
         }),
       )
       .describe('Upstreams that have work or a problem: first those that are not open, then the busiest, at most 20'),
@@ -87,7 +88,10 @@ export const overviewSchema = z
             .nullable()
             .describe('Its state and the cause; null: PostgreSQL cannot be used, or the figures are old'),
           per: z.number().int().describe('Its period in seconds'),
-          capacity: count.nullable().describe('Most starts per period; null: no limit on starts'),
+          capacity: count
+            .nullable()
+            .describe('Most starts per period, or the size of a token bucket; null: no limit on starts'),
+          refill: count.nullable().describe('What a token bucket gains in each period; null: it is no token bucket'),
           remaining: count.nullable().describe('Starts that are left now, in its fullest window'),
           opens_at: instant
             .nullable()
@@ -153,6 +157,7 @@ export const overviewSchema = z
             waiting_jobs: 812,
             running_jobs: 0,
             failed_jobs: 0,
+            has_more_failed: false,
           },
         ],
         windows: [
@@ -162,6 +167,7 @@ export const overviewSchema = z
             condition: sampleCondition('open'),
             per: 60,
             capacity: 100,
+            refill: null,
             remaining: 63,
             opens_at: null,
             windows: 1,

@@ -138,6 +138,8 @@ function OwnState({ name, by_partition }: RateLimit) {
   return data === undefined || error !== undefined ? null : <StateOf state={data.condition} detail="brief" />;
 }
 
-function sizeOf({ limit, per = 1, calendar }: RateLimit): string {
-  return limit === null ? 'no limit on starts' : `at most ${count(limit)} per ${calendar ?? duration(per * 1000)}`;
+function sizeOf({ limit, per = 1, calendar, algorithm, burst }: RateLimit): string {
+  if (limit === null) return 'no limit on starts';
+  const rate = `${count(limit)} per ${calendar ?? duration(per * 1000)}`;
+  return algorithm === 'token_bucket' && burst > 0 ? `${count(burst)} at once, then ${rate}` : `at most ${rate}`;
 }

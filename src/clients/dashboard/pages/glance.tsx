@@ -47,11 +47,13 @@ export function windowColumns(detail: Detail): Column<WindowGlance>[] {
   ];
 }
 
-export function Level({ capacity, remaining, per, windows }: WindowGlance) {
+export function Level({ capacity, refill, remaining, per, windows }: WindowGlance) {
   if (capacity === null || remaining === null) return <>no limit on starts</>;
+  const ofBucket = refill == null ? '' : `at once, then ${shortCount(refill)} `;
   return (
     <>
-      {shortCount(capacity - remaining)} of {shortCount(capacity)} <span class="note">per {duration(per * 1000)}</span>
+      {shortCount(capacity - remaining)} of {shortCount(capacity)}{' '}
+      <span class="note">{`${ofBucket}per ${duration(per * 1000)}`}</span>
       <progress value={capacity - remaining} max={Math.max(1, capacity)} aria-label="Used" />
       {windows > 1 && <span class="under">fullest of {shortCount(windows)} accounts</span>}
     </>

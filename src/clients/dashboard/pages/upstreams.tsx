@@ -78,7 +78,11 @@ function columnsWith(glances: ReadonlyMap<string, UpstreamGlance>): Column<Upstr
     ],
     ['Waiting', figure((glance) => <Waiting {...glance} />), 'number wide'],
     ['Running', figure(({ running_jobs }) => shortCount(running_jobs)), 'number wide'],
-    ['Failed, 1 h', figure(({ failed_jobs }) => shortCount(failed_jobs)), 'number wide'],
+    [
+      'Failed, 1 h',
+      figure((each) => `${shortCount(each.failed_jobs)}${each.has_more_failed ? '+' : ''}`),
+      'number wide',
+    ],
     ['Control', (upstream) => <UpstreamControl upstream={upstream} />, 'control'],
   ];
 }

@@ -6,6 +6,7 @@ import { asProblem } from '../../../../src/http/error-handler.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
+import { endReadyJobs } from '../../../support/end-ready-jobs.ts';
 import { refused } from '../../../support/ordered-jobs.ts';
 import { findProblems } from '../../../support/overview-problems.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -52,6 +53,39 @@ t.test('a service without work says that all is well', async (t) => {
       jobs: { ready: 2, running: 1 },
       upstreams: [{ upstream: 'api', state: 'open', waiting_jobs: 2, running_jobs: 1 }],
     }),
+  );
+});
+
+t.test('a count of failures that the sample has cut off says so, and a smaller one beside it does not', async (t) => {
+  const { store, read } = await setup(t);
+  await store.putUpstream('small');
+  await store.addJobs({ count: 1_100 });
+  await store.addJobs({ count: 3, upstream: 'small' });
+  await endReadyJobs(store.database, 'failed');
+  const { problems, upstreams } = await read();
+  t.match(problems, strictly([{ title: /^At least 997 jobs for api failed/ }, { title: /^3 jobs for small failed/ }]));
+  t.match(upstreams, strictly([{ has_more_failed: true }, { has_more_failed: false }]));
+
+  const snapshot = (await readSnapshot(store.database))!;
+  const group = { ...snapshot.failures[0]!, jobs: 10_000, partition_keys: [] };
+  const jobs = { ...snapshot.jobs, held: 20_000 };
+  const large = { ...snapshot, jobs, failures: [], suspects: [group], blocking: [group] };
+  t.match(
+    findProblems(large, new Date()),
+    strictly([{ title: /behind at least 10,000 jobs/ }, { title: /^At least 10,000 jobs for \w+ succeeded/ }]),
+  );
+});
+
+t.test('a token bucket shows its rate beside its size', async (t) => {
+  const { store, read } = await setup(t);
+  await store.putLimit('bucket', { algorithm: 'token_bucket', limit: 3, per: 2, burst: 8, upstreams: ['api'] });
+  await store.putLimit('window', { limit: 3, per: 2, upstreams: ['api'] });
+  t.match(
+    (await read()).windows,
+    strictly([
+      { limit: 'bucket', capacity: 8, refill: 3 },
+      { limit: 'window', capacity: 3, refill: null },
+    ]),
   );
 });
 

@@ -99,6 +99,11 @@ t.test('windows: used up, paused, of limit 0, too full for its cost, or with eno
     ]),
   );
   t.ok(waitingOn[0]!.untilUs! > nowUs + 60 * second && waitingOn[0]!.untilUs! < nowUs + 62 * second);
+  const bucket = windowOf({ algorithm: 'token_bucket', limit: 3, per: 2, burst: 8 }, { cost: 8 });
+  t.match(
+    explainWait(facts({ windows: [bucket] })).waitingOn,
+    strictly([{ detail: containing('(8 at once, then 3 per 2 s) has 0 left') }]),
+  );
   const daily = windowOf({ algorithm: 'calendar_window', calendar: 'day' }, { cost: 10 });
   t.match(
     explainWait(facts({ windows: [daily] })).waitingOn,

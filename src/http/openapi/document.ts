@@ -1,6 +1,7 @@
 /**
  * Builds the OpenAPI 3.1 document from the declarations of the routes. Adds only what all routes share: keys, tenants and general errors.
  */
+import { isDeepStrictEqual } from 'node:util';
 import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
@@ -314,6 +315,7 @@ function mergeNull(union: UnionSchema): object {
 function suitGenerators(schemas: Schemas): void {
   for (const [schema, member] of unstatedDefaults) delete schemas[schema]!.properties[member]!.default;
   nameTokenParams(schemas);
+  nameObjectsInUnions(schemas);
 }
 
 /** Three kinds of credentials have `params`, and openapi-python-client refuses to give three unnamed models the same name. */
@@ -323,5 +325,26 @@ function nameTokenParams(schemas: Schemas): void {
     const { default: _, ...params } = properties.params;
     Object.assign(schemas, { TokenParamsInput: params });
     properties.params = { $ref: '#/components/schemas/TokenParamsInput' };
+  }
+}
+
+/**
+ * openapi-python-client reads the members of a named union twice. It then meets an unnamed object in a member again, and
+ * drops that member. So `fields` in `CredentialsInput`, for example, becomes the schema `CredentialsFieldsInput`.
+ */
+function nameObjectsInUnions(schemas: Converted): void {
+  for (const [union, { oneOf, anyOf }] of Object.entries<Converted>(schemas)) {
+    for (const { properties = {} } of oneOf ?? anyOf ?? []) {
+      for (const [member, property] of Object.entries<Converted>(properties)) {
+        const object = property.items ?? property.anyOf?.[0] ?? property;
+        if (object.type !== 'object') continue;
+        const word = member.replace(/(?:^|_)(.)/g, (_, letter: string) => letter.toUpperCase());
+        const name = union.replace(/(Input)?$/, `${word}${property.items ? 'Item' : ''}$1`);
+        if (!isDeepStrictEqual(schemas[name] ?? object, object)) throw new Error(`two schemas are named ${name}`);
+        schemas[name] = { ...object };
+        for (const keyword of Object.keys(object)) if (keyword !== 'description') delete object[keyword];
+        object.$ref = `#/components/schemas/${name}`;
+      }
+    }
   }
 }

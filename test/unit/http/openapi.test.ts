@@ -222,3 +222,15 @@ t.test('the kinds of OAuth credentials share one named schema for their paramete
   t.strictSame(params, Array(3).fill({ $ref: '#/components/schemas/TokenParamsInput' }));
   t.equal(schemas.TokenParamsInput.additionalProperties.type, 'string');
 });
+
+t.test('no member of a named union has an unnamed object, for which openapi-python-client drops it', async (t) => {
+  const { schemas } = JSON.parse(text).components;
+  const unnamed = Object.keys(schemas).flatMap((name) =>
+    (schemas[name].oneOf ?? schemas[name].anyOf ?? []).flatMap(({ properties = {} }) =>
+      Object.keys(properties)
+        .filter((member) => /"type":\[?"object"/.test(JSON.stringify(properties[member])))
+        .map((member) => `${name}.${member}`),
+    ),
+  );
+  t.strictSame(unnamed, []);
+});

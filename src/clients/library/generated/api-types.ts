@@ -232,11 +232,11 @@ export type AnswerLine =
       /** The body has all that the upstream sent */
       complete: boolean;
       /** Selected headers of the response, by name in lower case */
-      headers: Partial<Record<string, string>>;
+      headers: AnswerLineHeaders;
       /** Absent if the job was not replaced */
       last_replacement?: Replacement;
       /** As given with the item that created the job; absent if none was */
-      metadata?: Record<string, unknown>;
+      metadata?: AnswerLineMetadata;
       /** The JSON value of the response, or its text; null: nothing is stored, or the response to its pack has no element for the job. Absent if there is `body_base64` */
       body?: unknown;
       /** The body in base64, if it is not text */
@@ -248,6 +248,12 @@ export type AnswerLine =
       /** The last line of an export that broke off */
       error: Problem;
     };
+
+/** Selected headers of the response, by name in lower case */
+export type AnswerLineHeaders = Partial<Record<string, string>>;
+
+/** As given with the item that created the job; absent if none was */
+export type AnswerLineMetadata = Record<string, unknown>;
 
 /** An API key, without its secret */
 export interface ApiKey {
@@ -1088,6 +1094,12 @@ export interface Cooldown {
   at: string;
 }
 
+/** Set at the top of each body. The values are not encoded */
+export type CredentialsFieldsInput = Partial<Record<string, string>>;
+
+/** Sent with every request, also without a body. Required beside `lookups` or a `follow` rule */
+export type CredentialsHeadersInput = Partial<Record<string, string>>;
+
 /** Stored encrypted, and never returned. Any text can be a secret: `${NAME}` */
 export type CredentialsInput =
   | {
@@ -1137,9 +1149,9 @@ export type CredentialsInput =
       /** Members of a JSON object or fields of a form, with fixed values */
       type: "body";
       /** Set at the top of each body. The values are not encoded */
-      fields: Partial<Record<string, string>>;
+      fields: CredentialsFieldsInput;
       /** Sent with every request, also without a body. Required beside `lookups` or a `follow` rule */
-      headers?: Partial<Record<string, string>>;
+      headers?: CredentialsHeadersInput;
     }
   | {
       /** HTTP Basic authentication (RFC 7617) */
@@ -2841,10 +2853,12 @@ export interface Overview {
      */
     running_jobs: number;
     /**
-     * Jobs that have failed in the last hour. Above 1,000 over all upstreams, the largest numbers are too low
+     * Jobs that have failed in the last hour
      * @min 0
      */
     failed_jobs: number;
+    /** `failed_jobs` may be too low, because Sluice reads only 1,000 failures */
+    has_more_failed: boolean;
   }[];
   /** Rate limits, the fullest first, at most 20 */
   windows: {
@@ -2857,10 +2871,15 @@ export interface Overview {
     /** Its period in seconds */
     per: number;
     /**
-     * Most starts per period; null: no limit on starts
+     * Most starts per period, or the size of a token bucket; null: no limit on starts
      * @min 0
      */
     capacity: number | null;
+    /**
+     * What a token bucket gains in each period; null: it is no token bucket
+     * @min 0
+     */
+    refill: number | null;
     /**
      * Starts that are left now, in its fullest window
      * @min 0
@@ -2881,7 +2900,7 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `unreadable_definition`: a stored definition has a field or a value that this version does not know. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, a quota that refuses each call after an hour, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
+  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `unreadable_definition`: a stored definition has a field or a value that this version does not know. `unknown_time_zone`: PostgreSQL does not know the time zone of a rate limit, so its quota does not renew. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, a quota that refuses each call after an hour, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "commits_hang"
@@ -2889,6 +2908,7 @@ export interface OverviewProblem {
     | "stale"
     | "no_workers"
     | "unreadable_definition"
+    | "unknown_time_zone"
     | "not_starting"
     | "stopped"
     | "cannot_connect"
@@ -4142,7 +4162,7 @@ export type StreamAnswer =
         | "ordering_key"
       )[];
       /** The errors; empty or absent if there are none */
-      errors?: ItemError[];
+      errors?: StreamAnswerErrorsItem[];
       /** The line was stored before; this is its first verdict again */
       replayed?: true;
       /** Never sent. A stream has it in `Sluice-Batch-Id` */
@@ -4162,6 +4182,8 @@ export type StreamAnswer =
       /** Never sent. A stream has it in `Sluice-Batch-Id` */
       batch_id?: unknown;
     };
+
+export type StreamAnswerErrorsItem = ItemError;
 
 /** One item per line, each at most 16 MiB, any number of them; blank lines are ignored */
 export interface StreamLineInput {

@@ -202,17 +202,12 @@ function attempt(
   { job, upstream, result, reading, isOfGateway }: AnsweredCall,
   outcome: OutcomeClass,
 ): Omit<Settlement, 'next'> {
-  const { meaning, rule, retryAfter, status, unmet, isResetOnly } = reading;
-  // A recorded wait makes the reports propose a throttle rule. A callback has no rules, and waits as its record says.
-  const { retryAfterMs, retryAfterCapped } = waitAsked(
-    isResetOnly && !isCallback(job) ? { kind: 'absent' } : retryAfter,
-  );
+  const { meaning, rule, retryAfter, status, unmet } = reading;
   return {
     ...withoutAnswer(job, outcome, result.bodyError ?? null),
     answeredWithoutThrottle: true,
     rule,
-    retryAfterMs,
-    retryAfterCapped,
+    ...waitAsked(retryAfter),
     ...(isServerFailure(status) && { serverError: true }),
     ...(isOfGateway && { code: 'of_gateway', isFailurePage: isFailurePage(result.answer) }),
     ...(isOfGateway && meaning !== 'unavailable' && isBoundByAttempts(job, upstream) && { isNoRefusal: true }),

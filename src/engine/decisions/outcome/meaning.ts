@@ -22,8 +22,6 @@ export interface Reading {
   /** The rule of the upstream that decided, by its index in the list; null: none did. */
   readonly rule: number | null;
   readonly retryAfter: RetryAfter;
-  /** A 4xx whose Retry-After is no sign of a throttle, because it only repeats the reset of a quota with calls left. */
-  readonly isResetOnly?: boolean;
   /** The status that the response counts as. */
   readonly status: number;
   /** The upstream's definition names this response, by a rule or in `retry_statuses`. */
@@ -50,27 +48,29 @@ function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs:
     return { meaning: 'success', rule: null, retryAfter: absent, status, declared: false };
   }
   const retryAfter = readRetryAfter(answer, upstream, nowWallMs, ruling?.waits);
-  const isResetOnly = status >= 400 && status <= 499 && repeatsReset(answer.headers, nowWallMs);
+  const meaning = ruling?.meaning ?? usualMeaning(status, answer, upstream, retryAfter);
+  // If a limit has refused the call, the reset of a quota is a true wait.
+  const isOverLimit = status < 500 && (meaning === 'throttle' || meaning === 'unavailable');
   return {
-    meaning:
-      ruling?.meaning ?? usualMeaning(status, answer, upstream, status === 403 && isResetOnly ? absent : retryAfter),
+    meaning,
     rule: ruling?.rule ?? null,
-    retryAfter,
-    ...(isResetOnly && { isResetOnly }),
+    retryAfter: isOverLimit ? readRetryAfter(answer, upstream, nowWallMs, ruling?.waits, true) : retryAfter,
     status,
     declared: ruling !== null || upstream.retry_statuses?.includes(status) === true,
   };
 }
 
-/** The longest wait of all headers, and of a rule. */
+/** The longest wait of all headers, and of a rule. A header that only repeats a quota's reset needs `countsReset`. */
 export function readRetryAfter(
-  { headers }: UpstreamAnswer,
+  answer: UpstreamAnswer,
   { retry }: Upstream,
   nowMs: number,
   ofRule: readonly string[] = [],
+  countsReset = false,
 ): RetryAfter {
   const capMs = retry.retry_after_cap_s * 1000;
-  return parseRetryAfter([...ofRule, ...waitsInHeaders(headers)], { responseDate: headers.date, nowMs, capMs });
+  const ofHeaders = countsReset || !repeatsReset(answer, nowMs) ? waitsInHeaders(answer.headers) : [];
+  return parseRetryAfter([...ofRule, ...ofHeaders], { responseDate: answer.headers.date, nowMs, capMs });
 }
 
 /** A stream sends its status before the work is done, so it reports a failure as an event. */

@@ -8,6 +8,7 @@ import type { CallResult, UpstreamAnswer } from '../../../model/jobs/outcome.ts'
 import { longEnough, redactText } from '../../credentials/redact-secrets.ts';
 import { rateWords } from '../errors/suspect-forms.ts';
 import { firstCharacters } from '../errors/upstream-message.ts';
+import { repeatsReset } from '../quotas/rate-headers.ts';
 import { parseRetryAfter, waitsInHeaders } from '../retry-after.ts';
 
 /** Times count from before the request. null: the token does not expire, as far as the provider says. */
@@ -94,7 +95,8 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   const hidden = longEnough([accessToken ?? '', refreshToken ?? '']);
   const message = firstCharacters(redactText(redact(words), hidden), longestWords);
   const said = `${status}${words === '' ? '' : ` (${message})`}`;
-  const wait = parseRetryAfter(waitsInHeaders(answer.headers), {
+  const isResetOnly = status !== 429 && repeatsReset(answer, context.nowWallMs);
+  const wait = parseRetryAfter(isResetOnly ? [] : waitsInHeaders(answer.headers), {
     responseDate: answer.headers.date,
     nowMs: context.nowWallMs,
     capMs: context.retryAfterCapMs,

@@ -9,6 +9,7 @@
 
 import type { RateHeaderForm } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import type { ResponseHead } from '../../../model/jobs/outcome.ts';
 import { parseHttpDate, parseRetryAfter, waitsInHeaders } from '../retry-after.ts';
 import { type CostUnit, type Headers, listOf, mentionsQuota, type Reset, readers } from './rate-header-forms.ts';
 
@@ -106,18 +107,23 @@ export function readQuota(form: RateHeaderForm, headers: Headers, context: Conte
   return { ...(resetMs > capMs ? { calls, resetMs: capMs, header } : tightest), size, ...amounts };
 }
 
+/** No limiter refuses a call with these statuses. */
+const neverForPoints = [404, 408, 409];
+
 /**
  * Whether Retry-After only repeats the reset of a quota with calls left, as Flask-Limiter does on every response. Both
  * headers are rounded to seconds, and a server may also send a Date that is a second old. The result does not
  * depend on `rate_headers`, which is off by default.
  *
- * A wrong `true` fails a backlog, so two cases give `false`, in which a pause costs little. In the last tenth of a
- * quota, the call may need more points than are left. And a wait of two seconds may equal a reset by chance.
+ * A wrong `true` fails a backlog, so two cases give `false`. In the last tenth of a quota, a refused call may need more
+ * points than are left. And a short wait may equal a reset by chance: two seconds, or a minute for a 503, which often
+ * asks for that much.
  */
-export function repeatsReset(headers: Headers, nowMs: number): boolean {
+export function repeatsReset({ status, headers }: ResponseHead, nowMs: number): boolean {
   const wait = parseRetryAfter(waitsInHeaders(headers), { responseDate: headers.date, nowMs, capMs: Infinity });
-  if (wait.kind !== 'delay' || wait.ms <= 2_000) return false;
+  if (wait.kind !== 'delay' || wait.ms <= (status === 503 ? 60_000 : 2_000)) return false;
   const quotas = readers.auto(headers, parseHttpDate(listOf(headers, 'date'), nowMs) ?? nowMs);
-  if (quotas.some(({ remaining, size }) => (remaining ?? 0) < Math.max(1, (size ?? 0) / 10))) return false;
+  const lastPart = status >= 400 && status <= 499 && !neverForPoints.includes(status) ? 0.1 : 0;
+  if (quotas.some(({ remaining, size }) => (remaining ?? 0) < Math.max(1, (size ?? 0) * lastPart))) return false;
   return quotas.some(({ reset }) => reset && reset.resetMs >= wait.ms - 1_000 && reset.resetMs <= wait.ms + 2_000);
 }

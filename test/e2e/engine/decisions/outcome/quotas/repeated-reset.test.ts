@@ -74,8 +74,8 @@ t.test('a 403 is a throttle unless its Retry-After is the reset of a quota with 
   t.ok(isThrottle({ ...limiterHeaders(), ratelimit: '"burst";r=0;t=3600' }), 'another quota is empty');
 });
 
-t.test('other responses keep the wait of such a Retry-After', async (t) => {
+t.test('only a throttle keeps the wait of such a Retry-After', async (t) => {
   t.equal(settle(403, limiterHeaders(), '{"error":"Rate limit exceeded"}').throttle?.delayMs, 3_599_000);
-  for (const status of [429, 503]) t.equal(settle(status, limiterHeaders()).throttle?.delayMs, 3_599_000);
-  for (const status of [408, 500]) t.has(settle(status, limiterHeaders()).next, { delayMs: 3_599_000 });
+  t.equal(settle(429, limiterHeaders()).throttle?.delayMs, 3_599_000);
+  for (const status of [408, 500, 503]) t.has(settle(status, limiterHeaders()), { throttle: null, retryAfterMs: null });
 });

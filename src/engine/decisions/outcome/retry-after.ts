@@ -1,7 +1,8 @@
 /**
  * Reads a Retry-After header (RFC 9110, 10.2.3): delay-seconds, or one of the three forms of HTTP-date (5.6.7). Strict
  * on purpose: an invalid value counts as absent, never as 0, so that no upstream's typing error becomes a hot loop. Real
- * APIs also send a plain decimal, a time of RFC 3339, or seconds since 1970. `decide-answer.ts` decides what to do with the delay.
+ * APIs also send a plain decimal, a time of RFC 3339, or a time since 1970 in seconds or milliseconds.
+ * `decide-answer.ts` decides what to do with the delay.
  */
 
 export type RetryAfter =
@@ -25,7 +26,7 @@ export interface RetryAfterContext {
 /** Over 30 years. A number up to this size is printed without an exponent. */
 const longestMs = 1e12;
 
-/** 31 days, the longest period of a quota. Seconds since 1970 that are so near to the response's time are a date. */
+/** 31 days, the longest period of a quota. A number that is so near to the response's time since 1970 is a date. */
 const nearMs = 31 * 86_400_000;
 
 /** The values of Retry-After. A valid `retry-after-ms`, as OpenAI and Azure send it, replaces them, unless it is 0. */
@@ -64,8 +65,8 @@ function delayOf(text: string, context: RetryAfterContext): number | null {
   if (plainNumber.test(text)) {
     const ms = secondsToMs(text);
     // A shorter number stays a delay, also from a server whose clock began in 1970.
-    if (!/^\d{10}$/.test(text)) return ms;
-    const aheadMs = ms - responseTimeMs(context);
+    if (!/^(?:\d{10}|\d{13})$/.test(text)) return ms;
+    const aheadMs = Number(text.padEnd(13, '0')) - responseTimeMs(context);
     return Math.abs(aheadMs) <= nearMs ? Math.max(0, aheadMs) : ms;
   }
   const at = parseHttpDate(text, context.nowMs) ?? parseRfc3339(text);

@@ -1,7 +1,9 @@
 /** Calls, lookups, polls and token requests agree on the wait that a Retry-After asks for. */
 import t from 'tap';
+import { retryAfterMs } from '../../../../../src/clients/library/retries.ts';
 import { readTokenResponse } from '../../../../../src/engine/decisions/outcome/accounts/token-response.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../../../../../src/engine/decisions/outcome/meaning.ts';
+import { systemClock } from '../../../../../src/system/clock.ts';
 import { upstream } from '../../../../support/claimed-job.ts';
 
 type Headers = Record<string, string>;
@@ -58,4 +60,19 @@ t.test('a rule keeps its own wait, and the header if it names a throttle', async
   };
   t.equal(waitBy(500, { then: 'throttle', retry_after: 5 }), 5_000);
   t.equal(waitBy(400, { then: 'throttle' }), 80_000_000);
+});
+
+t.test('milliseconds since 1970 are a time within 31 days of the response', async (t) => {
+  const inMs = (ms: number) => ({ 'retry-after': String(nowMs + ms) });
+  for (const status of [429, 503]) t.same(waits(status, inMs(1_500)), all(1_500));
+  t.same(waits(202, inMs(1_500)), [null, 1_500, null], 'a followed call');
+  t.same(waits(429, inMs(-1_500)), all(null), 'the past');
+  t.same(waits(429, inMs(32 * dayMs)), all(dayMs));
+  t.same(waits(429, inMs(-32 * dayMs)), all(dayMs));
+});
+
+t.test('the client library reads such times too', async (t) => {
+  t.capture(systemClock, 'wallMs', () => nowMs);
+  const values = [nowMs + 1_500, nowMs / 1000 + 2, nowMs - 1_500, nowMs + 32 * dayMs, 120];
+  t.strictSame(values.map(String).map(retryAfterMs), [1_500, 2_000, 0, undefined, 120_000]);
 });

@@ -70,7 +70,7 @@ function decideReading(call: AnsweredCall): Settlement {
     case 'retry':
       return refusedInDoubt(call) ?? markGatewayError(call, retried(call));
     case 'fail':
-      return (rule === null ? refusedInDoubt(call) : null) ?? markGatewayError(call, failed(call));
+      return (rule === null ? (refusedInDoubt(call) ?? collided(call)) : null) ?? markGatewayError(call, failed(call));
     case 'stop':
       return { ...attempt(call, 'rejected'), next: stoppedBy(call.upstream, rule), charge: 'none' };
     case 'unavailable':
@@ -134,6 +134,25 @@ function failed(call: AnsweredCall): Settlement {
   const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' };
   const error = call.result.bodyError ?? redirectError(call.result.answer);
   return { ...attempt(call, 'rejected'), next, effect: 'refused', error };
+}
+
+/** A collision is over soon. The bounds are low, because some limiters add Retry-After to "already exists" too. */
+const collision = { maxRepeats: 5, longestWaitMs: 60_000 };
+
+/**
+ * A 409 with Retry-After says that the call has collided with another, so this job alone waits and goes again. The call
+ * stays a refusal: it leaves no doubt, and a pack of several jobs may still be partly stored. null: the job fails.
+ */
+function collided(call: AnsweredCall): Settlement | null {
+  const { job, upstream, context, reading, result } = call;
+  const { status, retryAfter } = reading;
+  if (status !== 409 || retryAfter.kind !== 'delay' || upstream.retry_statuses !== null) return null;
+  if (retryAfter.ms > collision.longestWaitMs || job.attemptsUsed >= collision.maxRepeats) return null;
+  // The API only replays its verdict, or the job has already waited for an earlier call under its key.
+  if (reliesOnKey(job, upstream) && (isStoredError(result.answer) || job.lastServerError)) return null;
+  // The backoff's jitter keeps jobs that have collided from returning together.
+  const next = retryOrEnd(job, upstream, context, 'refused', retryAfter.ms + backoff(job, upstream, context));
+  return next.kind === 'scheduled' ? { ...failed(call), next } : null;
 }
 
 /**

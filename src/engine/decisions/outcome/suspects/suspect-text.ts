@@ -1,5 +1,5 @@
 /**
- * Finds an error in a short 2xx response that is not JSON, such as `ERR: 301, No credit left` or `<rsp stat="fail">`.
+ * Finds an error in a 2xx response that is not JSON, such as `ERR: 301, No credit left` or `<rsp stat="fail">`.
  * It returns the message, and a rule that the user can add to the upstream, such as "a 2xx that contains `ERR:`". A
  * search for a text can be wrong, so that rule does not fail the job, but holds it for a person's decision.
  *
@@ -14,9 +14,10 @@ import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { storable } from '../../../../system/storable-text.ts';
 import type { Rule } from '../../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { maxParsedBytes } from '../answers/answer-json.ts';
 import { answerText, contentTypeOf } from '../answers/answer-text.ts';
 import { findRateLimit, findSpentQuota } from '../errors/says-rate-limit.ts';
-import { credentialWords, kindOf, textOf } from '../errors/suspect-forms.ts';
+import { credentialWords, hasErrorForm, kindOf, textOf } from '../errors/suspect-forms.ts';
 import { findPage } from './suspect-page.ts';
 import { wordsOfError } from './suspect-rule.ts';
 import { findSigns, type Sign } from './suspect-signs.ts';
@@ -29,8 +30,14 @@ interface TextError {
   readonly contains: string;
 }
 
-/** A longer text is rather a document. */
+/** A longer free text is rather a document. Lines of JSON and XML name their errors, so they may be longer. */
 const longestBytes = 2048;
+/** Enough for a fault with a stack trace. Longer XML is mostly a list or a feed, and slow to parse. */
+const longestXmlBytes = 65_536;
+/** The search for errors is recursive. */
+const deepestXml = 100;
+/** Spares most long XML the parser. */
+const xmlErrorWord = /err(?:or)?s?\b|fail|fault>/i;
 /** PHP calls every response HTML, unless the script says otherwise. */
 const readTypes = /^(?:|text\/(?:plain|html|xml)|application\/[\w.+-]{0,60}(?:xml|json|jsonl|jsonlines|urlencoded))$/i;
 /** Most short successes, such as `OK` or an id, have nothing of this. */
@@ -62,7 +69,8 @@ interface Element {
  * Matches one of: CDATA (group 1), a comment, a tag (2: its slash, 3: its name without a prefix, 4: the rest), other
  * markup, or text (5).
  */
-const xmlToken = /<!\[CDATA\[(.*?)\]\]>|<!--.*?-->|<(\/?)(?:[\w.-]+:)?([\w.-]+)((?:[\s/][^<>]*)?)>|<[^<>]*>|([^<]+)/gs;
+const xmlToken =
+  /<!\[CDATA\[(.*?)(?:\]\]>|$)|<!--.*?(?:-->|$)|<(\/?)(?:[\w.-]+:)?([\w.-]+)((?:[\s/][^<>]*)?)>|<[^<>]*>|([^<]+)/gs;
 const xmlAttribute = /\s([\w.:-]+)\s*=\s*(["'])(.*?)\2/gs;
 /** Attributes such as `xmlns` or `type="array"` are no data. They would make an empty list of errors look filled. */
 const aboutXml = /^\s(?:xmlns|\w+:|nil\b|class\b|type=.(?:array|integer|string|boolean)\b)/;
@@ -71,15 +79,18 @@ export function findTextError(
   answer: Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut'>,
 ): { readonly message: string; readonly rule: Rule } | null {
   const { status, body, uncut = body } = answer;
-  if (status < 200 || status > 299 || body.length === 0 || uncut.length > longestBytes) return null;
-  // `body` is the part of the whole response (`uncut`) that the upstream lets Sluice store. Only that is searched,
-  // because the message is stored too.
-  const text = answerText(body, contentTypeOf(answer)).trim();
+  if (status < 200 || status > 299 || body.length === 0) return null;
+  const isLong = uncut.length > longestBytes;
+  if (isLong && !hasValues(uncut)) return null;
+  // `body` is the part of the whole response (`uncut`) that the upstream lets Sluice store. Free text is searched only
+  // there, because the message is stored too. Long values are searched whole, as JSON is.
+  const text = answerText(isLong ? uncut : body, contentTypeOf(answer)).trim();
   if (!mayHaveError.test(text)) return null;
   const type = contentTypeOf(answer).split(';')[0]!.trim();
   if (!readTypes.test(type)) return null;
   // An HTML page is left to suspect-page.ts, unless it has an error of PHP.
-  const found = errorOfPhp(text) ?? (findPage(answer) === null ? (errorAtStart(text) ?? errorInValues(text)) : null);
+  const ofPhp = isLong ? null : errorOfPhp(text);
+  const found = ofPhp ?? (findPage(answer) === null ? (errorAtStart(text) ?? errorInValues(text)) : null);
   if (found === null) return null;
   // The rule also names the content type. Otherwise, it could match the same text as data in the JSON of a success.
   const header = type === '' ? {} : { header: { 'content-type': `${type}*` } };
@@ -87,6 +98,13 @@ export function findTextError(
     message: found.message,
     rule: { status: '2xx', ...header, contains: storable(found.contains), then: 'hold' },
   };
+}
+
+/** Whether a long body is lines of JSON, or XML that may have an error. */
+function hasValues(body: Buffer): boolean {
+  const start = body.toString('utf8', 0, 64).trimStart();
+  if (start.startsWith('{')) return body.length <= maxParsedBytes;
+  return start.startsWith('<') && body.length <= longestXmlBytes && xmlErrorWord.test(body.toString('latin1'));
 }
 
 function errorOfPhp(text: string): TextError | null {
@@ -126,10 +144,16 @@ function errorInValues(text: string): TextError | null {
 }
 
 /** One value for each line of JSON, or one for the whole text. */
-function valuesOf(text: string): unknown[] {
+function valuesOf(text: string): Iterable<unknown> {
   if (text.startsWith('<')) return [xmlValues(text)];
   const lines = text.split(/[\r\n]+/);
-  if (text.startsWith('{')) return lines.map((line) => parseJson(line));
+  // The lines of an indented document that has broken off are no values, and are slow to refuse.
+  const mayFail = (line: string): boolean => line.startsWith('{') && hasErrorForm(line);
+  if (text.startsWith('{'))
+    return lines
+      .values()
+      .filter(mayFail)
+      .map((line) => parseJson(line));
   const fields = lines.flatMap((line) => {
     if (/^[\w.-]+=/.test(line)) return [...new URLSearchParams(line)];
     const [, name, value] = /^([\w .-]{1,40}):(.*)/.exec(line) ?? [];
@@ -139,7 +163,7 @@ function valuesOf(text: string): unknown[] {
 }
 
 /**
- * Reads short XML as the JSON that an API would send in its place: `<rsp stat="fail"><err code="1"/></rsp>` becomes
+ * Reads XML as the JSON that an API would send in its place: `<rsp stat="fail"><err code="1"/></rsp>` becomes
  * `{"stat": "fail", "err": {"code": "1"}}`. It serves only the search for errors, so it checks nothing and expands no entity.
  */
 function xmlValues(xml: string): unknown {
@@ -152,6 +176,7 @@ function xmlValues(xml: string): unknown {
     if (name === undefined) open.at(-1)!.text += literal ?? text ?? '';
     else if (slash === '') open.push(openElement(name, rest));
     if ((slash === '/' || rest.endsWith('/')) && open.length > 1) close();
+    if (open.length > deepestXml) return null;
   }
   while (open.length > 1) close();
   return withoutWrappers(asValue(open[0]!));

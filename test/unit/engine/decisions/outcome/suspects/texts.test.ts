@@ -67,10 +67,24 @@ t.test('an error is suspect, and its rule holds that response and no success', a
   }
 });
 
-t.test('only a 2xx of at most 2 KiB is read', async (t) => {
+t.test('free text is read only in a 2xx of at most 2 KiB', async (t) => {
   t.ok(findSuspect(answer(plain, 'Error: '.padEnd(2048, 'x'))));
   t.notOk(findSuspect(answer(plain, 'Error: '.padEnd(2049, 'x'))));
   t.notOk(findSuspect({ ...answer(plain, 'Error'), status: 404 }));
+});
+
+t.test('lines of JSON and XML are read beyond 2 KiB, also past the part that is stored', async (t) => {
+  const good = '{"success":true}\n'.repeat(5_000);
+  const imported = answer(plain, `${good}{"success":false,"error":"Bad field"}\n${good}`);
+  const { message, rule } = findSuspect(imported) ?? {};
+  t.equal(message, 'Bad field');
+  t.equal(rule && findRuling([ruleSchema.parse(rule)], imported)?.meaning, 'hold');
+  t.ok(findSuspect({ ...imported, body: imported.body.subarray(0, 2_000), uncut: imported.body }));
+  t.equal(findSuspect(answer(plain, good)), null);
+  const fault = `<s:Fault><faultstring>No session</faultstring><detail>${'at a line '.repeat(900)}</detail></s:Fault>`;
+  t.match(findSuspect(answer(xml, soap(fault)))?.message, /No session/);
+  t.equal(findSuspect(answer(xml, `<r>${'<note>Error: a word</note>'.repeat(200)}</r>`)), null, 'a document');
+  t.equal(findSuspect(answer(xml, `${'<a>'.repeat(20_000)}<error>deep</error>`)), null, 'no stack overflows');
 });
 
 t.test('errors that differ in their details make one group', async (t) => {

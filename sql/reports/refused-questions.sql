@@ -39,7 +39,7 @@ begin
                   when t.fetch_at is not null then 'infinity'
                   -- The API has refused a new token too, so further tokens are unlikely to help, and do not count.
                   when t.replaces_unproven and t.quiet_until > t.fetched_at then null
-                  when t.access_token is null then 'infinity'
+                  when fn.is_dropped(t) then 'infinity'
                   else fn.unless_after(t.fetched_at, p_now) end)
       from fn.lanes_by_id(array[p_lane]) l
       join sluice.lane_groups g on g.id = any (array[l.group_id])

@@ -119,15 +119,17 @@ begin
                      "isNew" boolean)
      order by t.upstream collate "C", t.partition_key collate "C"
   loop
-    -- - `isDropped`: the API has refused the token, so it is deleted.
+    -- - `isDropped`: the API has refused the token, so it counts as expired (fn.is_dropped).
     -- - `isUnproven`: the API has accepted no call since such a refusal. For that long, `trial_until` is not null.
     -- - `isNew`: the token is too young to have expired. `trial_until` says until when: 5 s after its fetch
     --   (fn.end_fetch in sql/targets/token.sql), or 'infinity' while there is no token.
     update sluice.tokens t
-       set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
-           replaces_unproven = case when x."isDropped" and t.access_token is not null then t.trial_until is not null
+       set usable_until = case when x."isDropped" then 'epoch' else t.usable_until end,
+           refresh_at = case when x."isDropped" then 'epoch' else t.refresh_at end,
+           quiet_until = to_timestamp(x."quietUntilMs" / 1000),
+           replaces_unproven = case when x."isDropped" and not fn.is_dropped(t) then t.trial_until is not null
                                     else t.replaces_unproven and x."isUnproven" end,
-           trial_until = case when x."isDropped" or t.access_token is null then 'infinity'
+           trial_until = case when x."isDropped" or fn.is_dropped(t) then 'infinity'
                               when x."isUnproven" and not x."isNew" then least(t.trial_until, p_now + fn.token_trial())
                               when x."isUnproven" then t.trial_until end
      where t.upstream = x.upstream and t.partition_key = x.partition_key and t.version = x.version;

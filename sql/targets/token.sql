@@ -31,7 +31,10 @@ begin
     return fn.stop_for_refusal(g, l, t, v_job);
   end if;
   if t.fetch_at is null and (t.access_token is null or t.refresh_at <= p_now) then
-    update sluice.tokens x set fetch_at = greatest(p_now, t.retry_at) where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    -- Live calls do not pause for a repeated token, because one bad call would then delay all the good ones.
+    update sluice.tokens x
+       set fetch_at = greatest(p_now, case when not (fn.is_repeated(t) and fn.is_live(l.tenant)) then t.retry_at end)
+     where x.upstream = t.upstream and x.partition_key = t.partition_key;
     -- The claim reports this to its worker.
     perform set_config('sluice.wants_token', 'on', true);
   end if;
@@ -67,6 +70,26 @@ $$;
 
 create function fn.is_usable(t sluice.tokens, p_now timestamptz) returns boolean language sql immutable as $$
   select t.access_token is not null and t.usable_until > p_now
+$$;
+
+-- Whether there is no token, or the API has refused it. A refused token stays stored, so that the next fetch can tell
+-- whether the provider only repeats it.
+create function fn.is_dropped(t sluice.tokens) returns boolean language sql immutable as $$
+  select t.access_token is null or t.usable_until = 'epoch'
+$$;
+
+-- Whether the last fetch has brought the refused token back, and another fetch may follow at `retry_at`.
+create function fn.is_repeated(t sluice.tokens) returns boolean language sql immutable as $$
+  select t.error is null and t.retry_at is not null
+$$;
+
+-- A fetch has brought the refused token back. Returns the earliest time for the next fetch. The pauses double from a
+-- second. null: they have taken about a minute, so the token is not just about to expire.
+create function fn.after_repeated_token(t sluice.tokens, p_now timestamptz) returns timestamptz
+language sql stable as $$
+  select case when not t.replaces_unproven then p_now + interval '1 second'
+              when t.retry_at is not null and x.pause <= interval '45 seconds' then p_now + x.pause end
+    from (select 2 * (greatest(p_now, t.retry_at) - t.fetched_at)) x (pause)
 $$;
 
 -- A PUT has changed, repaired or removed these credentials, so the access token is dropped. A fetch in progress keeps
@@ -202,6 +225,7 @@ begin
             v_account.credentials_version,
         'grants', encode(v_token.refresh_token, 'base64'), 'rotations', v_token.rotations, 'failures', v_token.failures,
         'writtenBy', v_account.written_by, 'pausedHosts', array_remove(v_hosts, v_token.host),
+        'refusedToken', case when fn.is_dropped(v_token) then encode(v_token.access_token, 'base64') end,
         'isUnconfirmed', fn.has_unconfirmed_refusal(v_token),
         'usableForMs', case when fn.is_usable(v_token, v_now)
                             then (fn.us_of(least(v_token.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
@@ -250,6 +274,7 @@ begin
   if v_token.credentials_version <> (p_fields ->> 'credentialsVersion')::int or p_fields ->> 'kind' = 'refused' and not is_newest then
     null;  -- the result is about credentials or a refresh token that have been replaced since
   elsif p_fields ->> 'kind' = 'success' then
+    v_token.retry_at := case when (p_fields ->> 'isRepeated')::boolean then fn.after_repeated_token(v_token, v_now) end;
     v_token.version := v_token.version + 1;
     v_token.fetched_at := v_now;
     v_token.access_token := decode(p_fields ->> 'accessToken', 'base64');
@@ -259,7 +284,7 @@ begin
     -- refuses it after that, it may just have expired, and is replaced again. If the previous token never worked either
     -- (`replaces_unproven`), the trial has no end.
     if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + fn.token_trial(); end if;
-    select 0, null, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error, v_token.retry_at;
+    select 0, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error;
     perform fn.end_token_pause(v_token.upstream, p_fields ->> 'host', v_now);
   elsif p_fields ->> 'kind' <> 'postponed' then
     select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'

@@ -230,7 +230,7 @@ export const tokens = sluice.table(
     credentialsVersion: integer('credentials_version').notNull(),
     /** Grows with each access token. */
     version: integer('version').notNull().default(0),
-    /** Encrypted; null: there is none that may be used. */
+    /** Encrypted; null: there is none. One that the API has refused stays, with a `usable_until` in 1970. */
     accessToken: bytea('access_token'),
     /** Encrypted `Grants` (src/engine/decisions/credentials/grants.ts); null: the provider has not replaced a refresh token. */
     refreshToken: bytea('refresh_token'),
@@ -248,7 +248,7 @@ export const tokens = sluice.table(
     leaseUntil: instant('lease_until'),
     /** Of the last lease, until its result is written. A write with another one is stale. */
     leaseId: uuid('lease_id'),
-    /** After a failed fetch, the next one begins no earlier. */
+    /** After a fetch that failed or brought a refused token back, the next one begins no earlier. */
     retryAt: instant('retry_at'),
     /** Until then, the token is new, and its refusal counts towards a stop; null: a call was accepted since the last refusal. */
     trialUntil: instant('trial_until'),

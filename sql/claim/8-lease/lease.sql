@@ -133,7 +133,8 @@ begin
                                   then (select r.host <> '' from fn.route_of(p_upstream, '{}', k.partition_key) r) end,
              'credentials', encode(a.credentials, 'base64'), 'tokenVersion', t.version,
              'usableUntilMs', date_part('epoch', nullif(t.usable_until, 'infinity')) * 1000,
-             'accessToken', encode(t.access_token, 'base64'), 'refreshToken', encode(t.refresh_token, 'base64'))))
+             'accessToken', case when not fn.is_dropped(t) then encode(t.access_token, 'base64') end,
+             'refreshToken', encode(t.refresh_token, 'base64'))))
       from (select j.partition_key from unnest(p_leases) x
              cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
              where fn.called_upstream(j.upstream, j.tenant) = p_upstream

@@ -265,6 +265,8 @@ export interface Token {
   readonly version: number;
   /** A worker is fetching the next token, so the provider may have revoked this one. */
   readonly isFetching: boolean;
+  /** The provider has answered a refusal with the same token, and may soon have a new one. */
+  readonly isRepeated: boolean;
   /** The token was discarded, so the next call needs a new one. */
   isDropped: boolean;
   /** The token was recently fetched because of a refusal, and no call has succeeded with it yet. */

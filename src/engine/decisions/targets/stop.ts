@@ -122,7 +122,14 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   };
   // 6. Without OAuth, or with a new token, enough refused tries stop the lane. An older token is replaced first, unless
   // its quiet time is running.
-  if (token === null || token.isNew) return tries < (lane.isFifo ? 1 : 2) ? next : { ...next, state: 'stopped' };
+  const areTriesSpent = tries >= (lane.isFifo ? 1 : 2);
+  // Some providers repeat a token until it expires, and the API's clock may be ahead. If calls have worked, such a
+  // token is no renewal, so it is fetched again after a pause (`fn.after_repeated_token`).
+  if (token?.isNew && token.isRepeated && row.acceptedAgoMs !== undefined && (areTriesSpent || !lane.hasUntried)) {
+    token.isDropped = true;
+    return resumed(next, call, nowMs);
+  }
+  if (token === null || token.isNew) return areTriesSpent ? { ...next, state: 'stopped' } : next;
   const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
   else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;

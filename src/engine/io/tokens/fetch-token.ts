@@ -114,7 +114,9 @@ export async function fetchToken(
     return failed(lease, delayed('A secret has changed during the token request', read.status));
   }
   if (read.kind !== 'success') return { ...failed(lease, read), ...rotated, host };
-  const token = { ...read, accessToken: seal(read.accessToken), ...rotated, host };
+  const refused = lease.refusedToken && vault.open(Buffer.from(lease.refusedToken, 'base64'), accountRef);
+  const isRepeated = refused === read.accessToken;
+  const token = { ...read, accessToken: seal(read.accessToken), isRepeated, ...rotated, host };
   // The token's life counts from before the request, so a slow response can use it up. The first such fetch fails.
   const tookMs = elapsedMs();
   if (read.usableForMs === null || read.usableForMs - tookMs >= leastUseMs) return token;

@@ -32,6 +32,8 @@ export interface TokenLease {
   readonly rotations: number;
   /** Fetches in a row that failed. */
   readonly failures: number;
+  /** The sealed access token that the API has refused; null: it has refused none. */
+  readonly refusedToken: string | null;
   /** The last fetch was refused. A refusal is final only if another fetch confirms it. */
   readonly isUnconfirmed: boolean;
   /** How long after `atUs` the stored access token may be used, up to a day; 0: there is none. */
@@ -46,9 +48,12 @@ export interface TokenLeases {
   readonly nextInMs: number | null;
 }
 
-/** How a fetch ended. `postponed`: no request has left, because its host is paused. Sealed values are in base64. */
+/**
+ * How a fetch ended. `postponed`: no request has left, because its host is paused. `isRepeated`: the token is the one
+ * that the API has refused. Sealed values are in base64.
+ */
 export type FetchEnd = (
-  | ({ readonly kind: 'success'; readonly accessToken: string } & Lifetime)
+  | ({ readonly kind: 'success'; readonly accessToken: string; readonly isRepeated?: boolean } & Lifetime)
   | (Failure & { readonly delayMs: number })
   | { readonly kind: 'postponed' }
 ) & { readonly newGrants?: string; readonly host?: string };

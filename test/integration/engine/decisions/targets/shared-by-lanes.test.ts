@@ -1,5 +1,6 @@
 /** Several lanes obey one target, or use one token. What happens in one of them counts in the others. */
 import t, { type Test } from 'tap';
+import { fn } from '../../../../../src/db/functions.ts';
 import { returnUnstarted } from '../../../../../src/engine/decisions/outcome/settle-row.ts';
 import { readPlannedObstacles } from '../../../../../src/engine/io/reports/read-obstacles.ts';
 import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
@@ -17,6 +18,8 @@ async function withPaths(t: Test) {
   for (let n = 1; n <= 8; n += 1) await store.addJobs({ count: 5, partitionKey: `key${n}` });
   return store;
 }
+
+const keptTokens = `select from sluice.tokens t where not ${fn}.is_dropped(t)`;
 
 /** The upstream has a token, which the test replaces in place of a worker. */
 async function withToken(t: Test) {
@@ -142,7 +145,7 @@ t.test('a job that was accepted in between does not fail when a second token end
   await store.wait(7_200);
   await store.call(stoppedLane);
   t.same(await store.failed(), []);
-  t.same(await store.database.query('select access_token from sluice.tokens'), [{ access_token: null }]);
+  t.same(await store.database.query(keptTokens), []);
 });
 
 t.test('if a refresh has ended the old token, the lane tries once and then waits for the new one', async (t) => {
@@ -190,7 +193,7 @@ t.test('jobs that go back unstarted with a refusal can try the same token', asyn
   const [refused, ...others] = (await store.claim(3)).jobs;
   const rows = [settleRow(refused!, { ...stoppedLane, tokenVersion: 1 }), ...others.map((job) => returnUnstarted(job))];
   await settleJobs(store.database, store.workerId, rows);
-  t.equal((await store.database.query('select from sluice.tokens where access_token is not null')).length, 1);
+  t.equal((await store.database.query(keptTokens)).length, 1);
 });
 
 t.test('a Retry-After still holds when a limit by partition comes, and when it goes', async (t) => {
@@ -311,8 +314,7 @@ for (const step of ['lookup', 'poll'] as const) {
     const { addJobs, claimAll, settle, call, renew, database } = await withToken(t);
     await addJobs({ count: 5 });
     const question = { step, verdict: 'unclear', outcome: null, charge: 'none', next: { kind: 'ready' } } as const;
-    const hasToken = async () =>
-      (await database.query('select from sluice.tokens where access_token is not null')).length;
+    const hasToken = async () => (await database.query(keptTokens)).length;
     for (const token of ['first', 'second']) {
       await call({ ...question, reception: 'refused', status: 401 });
       t.equal(await hasToken(), 0, `the ${token} token is replaced`);
@@ -334,7 +336,7 @@ t.test('a lookup that a new token refuses too replaces no further token for a wh
   for (const _ of 'ab') {
     await database.query(`update sluice.tokens set trial_until = 'infinity'`);
     await call(refused);
-    kept.push((await database.query('select from sluice.tokens where access_token is not null')).length);
+    kept.push((await database.query(keptTokens)).length);
     await renew();
   }
   t.same(kept, [0, 1]);

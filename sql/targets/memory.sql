@@ -13,13 +13,18 @@ create function fn.have_few_jobs_failed(target sluice.targets) returns boolean l
   select target.memory ? 'isSmall'
 $$;
 
+-- Whether this lane has one of the last failures that no success has followed.
+create function fn.has_lane_failed(target sluice.targets, p_lane bigint) returns boolean language sql immutable as $$
+  select target.memory @> jsonb_build_object('failures', jsonb_build_array(jsonb_build_object('laneId', p_lane)))
+$$;
+
 -- During an outage, probes test the API. Until this time, the probe is a GET of `outage.probe_path`. null: the probe is
 -- a job's call.
 create function fn.path_probes_until_ms(target sluice.targets) returns float8 language sql immutable as $$
   select (target.memory ->> 'jobProbeMs')::float8
 $$;
 
--- A job that is submitted during an outage can be invited to be the next probe (outage.sql). How many were invited.
+-- A job that is submitted during an outage can be invited to be the next probe (outage.sql). How many went early.
 create function fn.invitation_count(target sluice.targets) returns int language sql immutable as $$
   select coalesce((target.memory #>> '{invited,count}')::int, 0)
 $$;
@@ -33,10 +38,10 @@ create function fn.last_invitation_lane(target sluice.targets) returns bigint la
   select (target.memory #>> '{invited,laneId}')::bigint
 $$;
 
-create function fn.memory_with_invitation(target sluice.targets, p_lane bigint, p_at timestamptz) returns jsonb
-language sql stable as $$
+create function fn.memory_with_invitation(target sluice.targets, p_lane bigint, p_at timestamptz, p_is_early boolean)
+returns jsonb language sql stable as $$
   select target.memory || jsonb_build_object('invited', jsonb_build_object(
-    'count', fn.invitation_count(target) + 1, 'atMs', fn.ms_of(p_at), 'laneId', p_lane))
+    'count', fn.invitation_count(target) + p_is_early::int, 'atMs', fn.ms_of(p_at), 'laneId', p_lane))
 $$;
 
 -- The first failure or throttle that no success has followed. null: there is none.

@@ -4,7 +4,8 @@
 -- so two rules may spare that job the wait:
 -- - In a *small* outage, few jobs have failed, and only they wait. The claim lets others pass (target-gate.sql).
 -- - Otherwise, the submission *invites* the new job to be the next probe, and ends the pause early. It does so at most
---   three times, at least a second apart.
+--   three times, at least a second apart. A lane without a failure may have a fourth, because the jobs of one tenant
+--   with an expired login could use up the three.
 --
 -- The gate tells a claim how many calls may start, and for which job.
 
@@ -77,24 +78,32 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   v_found record;
   v_at timestamptz;
+  v_last_ms float8;
+  is_early boolean;
 begin
   for v_found in
-    select l.id as lane_id, t.*, fn.invitation_count(t) as probes, fn.last_invitation_ms(t) as last_ms
+    select l.id as lane_id, t.*, fn.invitation_count(t) as probes, fn.last_invitation_ms(t) as last_ms,
+           fn.has_lane_failed(t, l.id) as has_failed, fn.has_lane_failed(t, fn.invited_lane(t)) as has_invited_failed
       from unnest(p_lanes[:k_max_lanes]) l (id) cross join lateral fn.targets_over(array[l.id]) t
      where t.kind = 'upstream' and fn.was_closed_by_outage(t) and fn.needs_probe(t)
        and (not fn.is_small_outage(t) or fn.has_stop(l.id))
   loop
-    -- An earlier invitation is still open: it is newer than `at`, the start of the current pause.
-    continue when v_found.last_ms >= fn.ms_of(v_found.at);
-    v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_found.last_ms, 0) + k_spacing_ms) / 1000)));
-    if v_found.probes >= k_max_probes then
-      -- The three early probes are used up. Under `retry.for_s`, bad jobs are retried for long, and pile up in front.
+    -- An earlier invitation is still open: it is newer than `at`, the start of the current pause. Only a lane without
+    -- a failure takes it over, from a lane with one.
+    continue when v_found.last_ms >= fn.ms_of(v_found.at) and (v_found.has_failed or not v_found.has_invited_failed);
+    -- An invitation that is taken over may be for the end of the pause, so the spacing then counts from its start.
+    v_last_ms := case when v_found.has_invited_failed then fn.ms_of(v_found.at) else v_found.last_ms end;
+    v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_last_ms, 0) + k_spacing_ms) / 1000)));
+    is_early := v_found.probes < k_max_probes + case when v_found.has_failed then 0 else 1 end;
+    if not is_early then
+      -- The early probes are used up. Under `retry.for_s`, bad jobs are retried for long, and pile up in front.
       -- So there, the new job still becomes the next probe, but waits for the end of the pause.
       continue when (select u.retry_for_s > 0 from sluice.upstreams u where u.name = v_found.name) is not true;
       v_at := greatest(v_now, v_found.until);
     end if;
     update sluice.targets t
-       set version = txid_current(), until = v_at, memory = fn.memory_with_invitation(t, v_found.lane_id, v_at)
+       set version = txid_current(), until = v_at,
+           memory = fn.memory_with_invitation(t, v_found.lane_id, v_at, is_early)
      where t.ctid = (select x.ctid from sluice.targets x
                       where x.name = v_found.name and x.partition_key = v_found.partition_key and x.kind = 'upstream'
                         and x.version = v_found.version for no key update skip locked);

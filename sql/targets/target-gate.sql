@@ -75,7 +75,7 @@ begin
     -- How many calls may start? For a probe, also choose the job, or leave the probe to a lane with a better one.
     continue when not fn.counts_calls(target);
     if p_lane is not null and fn.needs_probe(target) and fn.leaves_probe(target, p_group.fifo, p_lane, p_now) then
-      gate := fn.both(gate, fn.closed_gate(fn.recheck_at(target.until), 'probing', target.name));
+      gate := fn.both(gate, fn.closed_gate(fn.next_probe_check(target, p_now), 'probing', target.name));
       continue;
     end if;
     if not fn.try_lock_target(target.kind, target.name, target.partition_key) then return fn.busy_gate(); end if;
@@ -144,30 +144,51 @@ end $$;
 
 -- Whether this lane leaves the probe to another lane, for the first 100 ms after the wait. It does so if the other lane
 -- has an invited job. It also does so if its only job has caused the wait, and another lane has any job.
+--
+-- An outage may concern only some lanes, as when one tenant's login has expired. So a lane with a failure leaves the
+-- probe to a lane without one. It waits for longer, so that this also holds if the claim comes late.
 create function fn.leaves_probe(target sluice.targets, p_is_fifo boolean, p_lane bigint, p_now timestamptz)
 returns boolean language plpgsql stable as $$
 declare
+  k_head_start constant interval := '1 second';
   v_refused uuid[];
 begin
-  if target.kind = 'host' or fn.recheck_at(target.until) <= p_now then return false; end if;
+  if target.kind = 'host' then return false; end if;
+  if fn.has_unended_outage(target) and p_now < target.until + k_head_start and fn.has_lane_failed(target, p_lane) then
+    if exists (select from fn.waiting_lanes_of(target) other (id)
+                where not fn.has_lane_failed(target, other.id) and not fn.has_stop(other.id)
+                  and fn.has_other_job(other.id, '{}')) then
+      return true;
+    end if;
+  end if;
+  if fn.recheck_at(target.until) <= p_now then return false; end if;
   if fn.invited_lane(target) is not null then return fn.invited_lane(target) <> p_lane; end if;
   if not exists (select from sluice.jobs j where j.id = target.job_id and j.lane_id = p_lane) then return false; end if;
   v_refused := fn.heads_of(
     target.job_id || (select s.refused || s.suspects from sluice.stops s where s.lane_id = p_lane));
   if not p_is_fifo and fn.has_other_job(p_lane, v_refused) then return false; end if;
-  return exists (
-    select from unnest(fn.groups_of_target(target)) g (id)
-     -- The lanes of the target, with one branch for each index: open, closed, or of one account.
-     cross join lateral (
-       select l.id from sluice.lanes l where l.group_id = g.id and target.partition_key = '' and l.closed_by is null
-       union all
-       select l.id from sluice.lanes l where l.group_id = g.id and target.partition_key = '' and l.closed_by <> 'empty'
-       union all
-       -- A target's key '' means the whole upstream, so the jobs without an account have the key ' '.
-       select l.id from sluice.lanes l
-        where l.group_id = g.id and target.partition_key <> '' and l.partition_key = btrim(target.partition_key)) other
-     where other.id <> p_lane and fn.has_other_job(other.id, '{}'));
+  return exists (select from fn.waiting_lanes_of(target) other (id)
+                  where other.id <> p_lane and fn.has_other_job(other.id, '{}'));
 end $$;
+
+-- When a lane that has left the probe to another one asks again.
+create function fn.next_probe_check(target sluice.targets, p_now timestamptz) returns timestamptz
+language sql stable as $$
+  select fn.recheck_at(case when p_now < fn.recheck_at(target.until) then target.until else p_now end)
+$$;
+
+-- The lanes of the target that may have jobs, with one branch for each index: open, closed, or of one account.
+create function fn.waiting_lanes_of(target sluice.targets) returns setof bigint language sql stable as $$
+  select other.id from unnest(fn.groups_of_target(target)) g (id)
+   cross join lateral (
+     select l.id from sluice.lanes l where l.group_id = g.id and target.partition_key = '' and l.closed_by is null
+     union all
+     select l.id from sluice.lanes l where l.group_id = g.id and target.partition_key = '' and l.closed_by <> 'empty'
+     union all
+     -- A target's key '' means the whole upstream, so the jobs without an account have the key ' '.
+     select l.id from sluice.lanes l
+      where l.group_id = g.id and target.partition_key <> '' and l.partition_key = btrim(target.partition_key)) other
+$$;
 
 -- Several accounts share a host that needs a probe. This account's last call has failed, so it waits 250 ms longer, and
 -- an account without a failure can send the probe first.

@@ -102,6 +102,22 @@ begin
     into jobs, "isCut" from (select count(*) = p_max from waiting) seen (is_cut);
 end $$;
 
+-- Whether a cancel of p_job, or, if that is null, a resume of the batch may start a job of an ordering key or a FIFO
+-- queue. It reads no failure, so it serves a batch with too many to examine.
+create function fn.may_release_order(p_batch uuid, p_job uuid) returns boolean
+language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  ends record;
+begin
+  if p_job is not null then return exists (select from fn.order_of_job(p_job)); end if;
+  ends := fn.ends_of_batch(p_batch);
+  return exists (select from fn.batch_stops(p_batch) s where fn.is_in_fifo_lane(s))
+      or exists (select from fn.duplicated_jobs(p_batch) d, fn.ordered_job(d.job_id))
+      or exists (select from sluice.ordered_jobs o
+                  where o.job_id between ends.first_id and ends.last_id
+                    and (select j.batch_id from sluice.jobs j where j.id = o.job_id) = p_batch);
+end $$;
+
 -- One of p_failures that later jobs would overtake after a cancel of p_job, or, if that is null, after a resume of the
 -- batch. null: none. A resume need not wait for a FIFO lane in which a success has already passed these failures.
 create function fn.failure_in_the_way(p_batch uuid, p_failures uuid[], p_job uuid) returns uuid

@@ -57,6 +57,11 @@ export async function findFailureInTheWay(
   return selectValue<string>(database, `${fn}.failure_in_the_way($1, $2, $3)`, [batchId, ids, cancelled]);
 }
 
+/** @param cancelled null: the batch is resumed */
+export function mayReleaseOrder(database: Database, batchId: string, cancelled: string | null): Promise<boolean> {
+  return selectValue(database, `${fn}.may_release_order($1, $2)`, [batchId, cancelled]);
+}
+
 type Survey = Readonly<Record<'hasOpen' | 'hasAny', boolean>>;
 
 export async function surveyFailures(database: Database, batchId: string): Promise<Survey> {

@@ -4,7 +4,7 @@ import { maxCounted, numberOfJobs } from '../../engine/decisions/reports/cause.t
 import type { PolledBatch } from './batch-facts.ts';
 import { ownerMustAct, type Problem } from './problem.ts';
 import { isCancel, waitFor } from './problem-list.ts';
-import { countBehind, findFailureInTheWay } from './read-outlook.ts';
+import { countBehind, findFailureInTheWay, mayReleaseOrder } from './read-outlook.ts';
 import { say } from './say.ts';
 
 export async function withWaitingJobs(
@@ -50,9 +50,18 @@ async function keepOrder(
   const failures = all.filter((each) => each.is !== 'held' && ownerMustAct(each) && each.waits_for !== found.id);
   const ids = failures.flatMap(({ orderedIds }) => orderedIds ?? []);
   if (release === undefined || ids.length === 0) return found;
-  const id = await findFailureInTheWay(database, batchId, ids, isCancel(release) ? release.path.split('/')[3]! : null);
-  const first = failures.find(({ orderedIds }) => orderedIds?.includes(id));
+  const cancelled = isCancel(release) ? release.path.split('/')[3]! : null;
   const why = isCancel(release) ? 'A cancel' : 'A resume covers the whole batch, so it';
+  // Any failure outside a sample may be the one in the way.
+  const sample = failures.find(({ is_sample, orderedIds }) => is_sample && orderedIds);
+  if (sample !== undefined) {
+    const lead = `Retry, replace or dismiss the failures. ${why} may let later jobs overtake one. After that:`;
+    return (await mayReleaseOrder(database, batchId, cancelled))
+      ? waitFor(found, sample, say(lead, found.step))
+      : found;
+  }
+  const id = await findFailureInTheWay(database, batchId, ids, cancelled);
+  const first = failures.find(({ orderedIds }) => orderedIds?.includes(id));
   const step = say(
     `Retry, replace or dismiss it. ${why} would let later jobs overtake that failure. After that:`,
     found.step,

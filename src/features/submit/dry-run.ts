@@ -11,6 +11,7 @@ import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-grou
 import { countPackedCalls, estimateSubmission } from '../batches/estimates/estimate.ts';
 import { showEta } from '../batches/show-batch.ts';
 import { checkCallback } from './check-callback.ts';
+import { checkHeaders } from './overridden-headers.ts';
 import type { DryRunAnswer } from './response-schemas.ts';
 import { hasUnfinishedJob, showVerdicts } from './show-verdicts.ts';
 import { checkItems } from './store/check-items.ts';
@@ -54,7 +55,8 @@ export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert)
   const canEstimate = unfinished.length > 0 && unfinished.every(({ jobState }) => jobState !== 'held');
   const jobIds = [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))];
   const createdAt = new Date(Math.floor(nowUs / 1_000));
-  const shown = showVerdicts({ createdAt, correlationId, items: verdicts }, false);
+  const warn = await checkHeaders(deps, items);
+  const shown = showVerdicts({ createdAt, correlationId, items: verdicts }, false, warn(verdicts));
   return {
     ...shown,
     dry_run: true,

@@ -34,7 +34,7 @@ const warnings = z
   .array(z.string())
   .optional()
   .describe(
-    'For people: a duplicate may need its own call, as after a change of `base_url`, or an accepted item may apply a call twice, as after its key has expired. Absent if there are none',
+    'For people: a duplicate may need its own call, as after a change of `base_url`; an accepted item may apply a call twice, as after its key has expired; or an upstream or account overrides a header of an item. Absent if there are none',
   );
 
 const verdictExample = {

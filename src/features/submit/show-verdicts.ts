@@ -10,6 +10,7 @@ import type { BatchAnswer } from './response-schemas.ts';
 export function showVerdicts(
   { createdAt, correlationId, items, elsewhere }: Omit<BatchVerdict, 'batchId'>,
   replayed: boolean,
+  ofHeaders: readonly string[],
 ): Omit<BatchAnswer, 'batch_id'> {
   const ofAddress = addressWarnings(elsewhere ?? items.filter((item) => item.wentElsewhere).length);
   return {
@@ -18,7 +19,7 @@ export function showVerdicts(
     correlation_id: correlationId,
     replayed,
     counts: countVerdicts(items),
-    ...showWarnings([...keyWarnings(items), ...ofAddress]),
+    ...showWarnings([...keyWarnings(items), ...ofAddress, ...ofHeaders]),
     items: items.map(showVerdict),
   };
 }

@@ -15,6 +15,7 @@ import { type BatchProgress, getBatch } from '../batches/get-batch.ts';
 import { addressWarnings, keyWarnings } from './key-warnings.ts';
 import { chunkLines, type StreamLine } from './line-chunks.ts';
 import { holdSeconds, type IncomingStream, type OpenBatch, type StreamDependencies } from './open-batch.ts';
+import { checkHeaders, type Warn } from './overridden-headers.ts';
 import { appendToBatch } from './store/append-to-batch.ts';
 import { endStream, releaseStream, renewStream } from './store/batch-streams.ts';
 import { withExactNumbers } from './store/earlier-keys.ts';
@@ -146,7 +147,7 @@ export class StreamIntake {
     this.#give(replayed);
     if (differs !== -1) throw mismatch(`line ${first + differs} (from 0) is not the one that is stored`);
     const marked = await markExpiredKeys(database, this.#stream.tenant, verdicts);
-    this.#warn(marked);
+    this.#warn(marked, await this.#checkHeaders(lines));
   }
 
   async #store(lines: readonly StreamLine[]): Promise<void> {
@@ -155,6 +156,7 @@ export class StreamIntake {
     const { tenant, correlationId } = this.#stream;
     const first = this.#count;
     if (!held) throw mismatch(`the batch was ended with ${stored} lines, and this stream has more`);
+    const ofHeaders = await this.#checkHeaders(lines);
     const appended = await appendToBatch(database, {
       batchId,
       tenant,
@@ -169,12 +171,17 @@ export class StreamIntake {
     this.#deps.journal.itemsDecided(appended.items);
     this.#deps.notifyWorkers?.();
     this.#storedMs = this.#deps.clock.monotonicMs();
-    this.#warn(appended.items);
+    this.#warn(appended.items, ofHeaders);
     this.#give(appended.items);
   }
 
-  #warn(verdicts: readonly ItemVerdict[]): void {
-    for (const warning of keyWarnings(verdicts)) this.#warnings.add(warning);
+  #checkHeaders(lines: readonly StreamLine[]): Promise<Warn> {
+    const items = lines.map(({ item }) => item);
+    return checkHeaders(this.#deps, items);
+  }
+
+  #warn(verdicts: readonly ItemVerdict[], ofHeaders: Warn): void {
+    for (const warning of [...keyWarnings(verdicts), ...ofHeaders(verdicts)]) this.#warnings.add(warning);
   }
 
   #give(items: readonly ItemVerdict[]): void {

@@ -5,6 +5,7 @@
 
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
+import type { Vault } from '../../engine/decisions/credentials/vault.ts';
 import type { BatchVerdict } from '../../engine/decisions/items/submission.ts';
 import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
 import { endOfTurn } from '../../system/clock.ts';
@@ -17,6 +18,7 @@ import { renewReplayed } from './store/renew-batches.ts';
 
 export interface SubmitDependencies extends WorkHints {
   readonly database: Database;
+  readonly vault: Vault;
   /** Whether callbacks can be signed. */
   readonly signsCallbacks?: boolean;
   readonly journal: WorkJournal;

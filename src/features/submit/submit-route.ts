@@ -12,6 +12,7 @@ import { answerSerializer } from '../../http/response-serializer.ts';
 import { dryRunBatch } from './dry-run.ts';
 import { refuseStreamParameters } from './ndjson/stream-parameters.ts';
 import { handleStream, type StreamHandlerDependencies } from './ndjson/verdict-stream.ts';
+import { checkHeaders } from './overridden-headers.ts';
 import { batchAnswerSchema, dryRunAnswerSchema, streamAnswerSchema } from './response-schemas.ts';
 import { batchSchema, streamLineSchema } from './schemas.ts';
 import { showVerdicts } from './show-verdicts.ts';
@@ -91,9 +92,10 @@ const serializerCompiler: FastifySerializerCompiler<unknown> = (part) =>
 
 function handleBatch(deps: JsonHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
   return withBatch(deps.reader, request, async (sent) => {
+    const warn = await checkHeaders(deps, sent.items);
     const { batch, replayed } = await submitBatch(deps, sent);
     reply.code(202).header('location', `/v1/batches/${batch.batchId}`);
-    return { batch_id: batch.batchId, ...showVerdicts(batch, replayed) };
+    return { batch_id: batch.batchId, ...showVerdicts(batch, replayed, warn(batch.items)) };
   });
 }
 

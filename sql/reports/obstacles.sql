@@ -171,17 +171,53 @@ create function fn.stop_finding(l fn.lane_ref, s sluice.stops, t sluice.tokens, 
 language sql stable as $$
   select f.* from (
     select t.refused_at is not null as refused, coalesce(s.at, t.refused_at) as at,
-           exists (select from fn.account(l.upstream, nullif(l.partition_key, '')) a where a.credentials is not null) as of_account offset 0) x
+           exists (select from fn.account(l.upstream, nullif(l.partition_key, '')) a where a.credentials is not null) as of_account,
+           fn.own_header(s.job_id) as own_header offset 0) x
    cross join lateral fn.new_finding(
      case when x.refused or fn.reported_stop_state(s) = 'stopped' then 'stop' else 'checking' end, 'upstream', l.upstream, l.partition_key,
      jsonb_build_object('refused', x.refused, 'of_account', x.of_account, 'is_resumed', coalesce(s.state = 'resumed', false),
+                        'own_header', x.own_header,
                         'status', case when x.refused then t.status else s.status end,
                         'message', case when x.refused then t.error else s.message end,
                         'room', case when x.refused then 0 else p_gate.calls end,
                         'has_untried', x.refused or not fn.is_in_fifo_lane(s) and fn.has_other_job(l.id, s.refused)),
      until => case when not x.refused and fn.reported_stop_state(s) = 'stopped' then s.probe_at end,
-     since => x.at, job_id => s.job_id, variant => x.refused::text || x.of_account::text,
+     since => x.at, job_id => s.job_id, variant => concat(x.refused, x.of_account, x.own_header),
      rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f
+$$;
+
+-- The `name` of the header with which the item of this job brings its own credential, and the job's `queue`. null: the
+-- credential is the upstream's or the account's. Beside a credential in their headers, only `authorization` counts.
+-- A header that they have too is not sent (src/engine/decisions/requests/declare-headers.ts).
+create function fn.own_header(p_job uuid) returns jsonb language plpgsql stable as $$
+declare
+  job record;
+  account sluice.accounts;
+  declared text[];
+begin
+  select j.headers, j.upstream, j.queue, j.partition_key into job from sluice.jobs j where j.id = p_job;
+  if job.headers is null then return null; end if;
+  select * into account from fn.account(job.upstream, nullif(job.partition_key, ''));
+  if account.credentials is not null then return null; end if;
+  declared := array(select lower(n) from jsonb_object_keys(account.headers) n);
+  -- An account that an application has written inherits nothing.
+  if account.written_by is null then
+    if exists (select from fn.account(job.upstream, '') a where a.credentials is not null) then return null; end if;
+    declared := declared || array(select lower(n) from sluice.upstreams u, jsonb_object_keys(u.definition -> 'headers') n
+                                   where u.name = job.upstream collate "C");
+  end if;
+  return (select jsonb_build_object('name', n, 'queue', job.queue)
+            from jsonb_object_keys(job.headers::jsonb) n
+           where fn.names_credential(n) and n <> all (declared)
+             and (n = 'authorization' or not exists (select from unnest(declared) d where fn.names_credential(d)))
+           order by n <> 'authorization', n limit 1);
+end $$;
+
+-- The twin of `hasCredential` in src/system/request/credential-header.ts.
+create function fn.names_credential(p_header text) returns boolean language sql immutable as $$
+  select p_header ~* ('(auth|authorization|authentication|key|token|secret|password|passphrase|passcode|cookie'
+                      || '|session([-_]?id)?|jwt|honeycomb-team)$')
+     and p_header !~* '(project|space|tenant|site|partition|routing|idempotency)[-_]?key$'
 $$;
 
 -- The targets of these lanes, as fn.judge_targets reads them. `account` null: it applies to all accounts.

@@ -9,6 +9,7 @@ import {
   causeOf,
   nextTryOf,
   numberOfJobs,
+  ownHeaderRemedy,
   stopCause,
   timeOfDay,
 } from '../../engine/decisions/reports/cause.ts';
@@ -108,13 +109,15 @@ function findStops(batch: Batch): Problem[] {
     const { name: upstream, status, message } = stop;
     const rule = statedLimitRule(stop.response);
     const title = stopCause(stop).slice(0, -1) + (stop.refused ? `: ${message}` : '');
+    const remedy = ownHeaderRemedy(stop);
     const badJob = examples.get(possiblyBadJob ?? '')?.upstream === upstream ? possiblyBadJob : null;
     return problem(
       'stop',
       { title, job_id: badJob ?? stop.job_id, upstream, status, message, leads: waitsAs('stopped', batch) },
       rule && statedLimitAdvice(upstream, rule),
       nextTryOf(stop, now) ?? 'Sluice does not try again by itself.',
-      'New credentials continue the jobs. After any other correction, resume.',
+      remedy ? `${remedy} Then resume the new batch.` : 'New credentials continue the jobs.',
+      'After any other correction, resume.',
       badJob &&
         words`Perhaps only the job ${item(keyOf(batch, badJob))} is at fault. If other calls to that API work, resume. If it is refused again, cancel that job, and resume once more.`,
       resume,

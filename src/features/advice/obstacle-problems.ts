@@ -8,6 +8,7 @@ import {
   giveUpOf,
   nextTryOf,
   numberOfJobs,
+  ownHeaderRemedy,
   timeOfDay,
 } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
@@ -65,8 +66,10 @@ export function problemOf(obstacle: Obstacle, now: Date): Problem | null {
       const step = `Its jobs wait until you ${obstacle.is_zero ? 'set a limit above 0' : 'resume it'}.`;
       return withResume(problem('paused', { ...withDetail(because(obstacle.by, obstacle.reason)), ...way }, step));
     }
-    case 'stop':
-      return ofStop('stop', { ...facts, jobs: obstacle.jobs, tenant: obstacle.tenant ?? null }, obstacle, now);
+    case 'stop': {
+      const { jobs, tenant = null, own_header } = obstacle;
+      return ofStop('stop', { ...facts, jobs, tenant, queue: own_header?.queue ?? null }, obstacle, now);
+    }
     case 'no_token': {
       const { failures } = obstacle;
       if (failures < lastingTokenFailures) return failures === 0 ? null : problem('token_delayed', { ...facts, fix });
@@ -186,6 +189,11 @@ function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Facts, 'fix' | 'c
     nextTry === null ? step : `${nextTry} If the refusals go on, ${step[0]!.toLowerCase()}${step.slice(1)}`;
   const fix = resume(stop);
   const rule = statedLimitRule(stop.response);
+  const remedy = ownHeaderRemedy(stop);
+  if (remedy !== null) {
+    const step = 'After that or any other correction, resume the upstream.';
+    return { advice: say(rule && statedLimitAdvice(name, rule), nextTry, remedy, step), fix };
+  }
   if (rule !== null) {
     const advice = say(statedLimitAdvice(name, rule), 'Otherwise correct the credentials. Then resume.');
     return { advice, fix, cure: editUpstream };

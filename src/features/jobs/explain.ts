@@ -4,7 +4,14 @@
  */
 
 import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
-import { accountsOf, causeOf, failingSince, giveUpOf, numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import {
+  accountsOf,
+  causeOf,
+  failingSince,
+  giveUpOf,
+  numberOfJobs,
+  ownHeaderRemedy,
+} from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { remediesOf } from '../../engine/decisions/reports/remedies.ts';
 import { traitsOf } from '../../engine/decisions/reports/traits.ts';
@@ -349,6 +356,9 @@ function notesOfStop(stop: ObstacleOf<'stop'>, { batchId, partitionKey, writtenB
   const request = credentialsRequest(stop.name, stop.of_account ? partitionKey : null, writtenBy);
   if (stop.refused) return [`${stop.message} (${request}).`];
   const resume = `POST /v1/batches/${batchId}/resume`;
+  const remedy = ownHeaderRemedy(stop);
+  if (remedy !== null)
+    return [refusalOf(stop), remedy, `Then resume the new batch. After any other correction, ${resume}.`];
   const step = stop.of_account
     ? `New credentials continue its jobs (${request}). After any other correction, ${resume}.`
     : `Correct the cause, for example the credentials, then ${resume}.`;

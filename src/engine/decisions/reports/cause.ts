@@ -126,9 +126,19 @@ export function outlookOf(obstacle: Obstacle, now: Date): string | null {
 
 export function stopCause(stop: ObstacleOf<'stop'>): string {
   const { words } = accountsOf(stop);
+  const calls = stop.own_header ? `the calls of the queue ${stop.own_header.queue}` : 'all calls';
   return stop.refused
     ? `The token endpoint of ${stop.name} gives no token${words}.`
-    : `${stop.name} refuses all calls${words}${refusalOf(stop)}.`;
+    : `${stop.name} refuses ${calls}${words}${refusalOf(stop)}.`;
+}
+
+/** The step for a stop whose items bring their own credential. A resume must follow it. null: they do not. */
+export function ownHeaderRemedy({ name, own_header }: ObstacleOf<'stop'>): string | null {
+  if (!own_header) return null;
+  return (
+    `The items carry their own ${own_header.name} header, so give ${name} no credentials: they would override it for all items. ` +
+    'Submit each item with a wrong header again, corrected, under a new key with "replaces" set to its old key.'
+  );
 }
 
 /**

@@ -120,6 +120,8 @@ interface Details {
     readonly refused: boolean;
     /** They are the credentials of an account. */
     readonly of_account: boolean;
+    /** The items of this queue bring their own credential, in the header of this name. */
+    readonly own_header?: { readonly name: string; readonly queue: string } | null;
     /** The tenant of the stopped lanes; null: they may belong to several. */
     readonly tenant?: string | null;
     /** The number of jobs in up to 20 of these lanes. */

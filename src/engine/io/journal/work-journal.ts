@@ -274,6 +274,7 @@ export class WorkJournal {
     };
     const ids = {
       upstream: job.upstream,
+      queue: job.queue,
       partition_key: job.partitionKey ?? undefined,
       job_id: job.jobId,
       batch_id: job.batchId,

@@ -5,6 +5,7 @@ import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { callbackKeyPrefix, isCallback } from '../../../../src/engine/model/jobs/callback.ts';
 import { isJobLimit, jobLimitName, parentLimit } from '../../../../src/system/job-limit.ts';
+import { hasCredential } from '../../../../src/system/request/credential-header.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { seed } from '../../../support/seed.ts';
 
@@ -31,4 +32,16 @@ t.test('both recognise the same callbacks, job limits and tickets', async (t) =>
     },
   );
   await t.resolves(fc.assert(property, { seed, numRuns: 60 }));
+});
+
+t.test('both recognise the same headers as credentials', async (t) => {
+  const { database } = await createTestDatabase(t, { max: 1 });
+  const ends = 'auth authorization authentication api-key token secret password passphrase passcode cookie session_id';
+  const others = 'session jwt honeycomb-team project-key site_key idempotency-key token-type store';
+  const names = `${ends} ${others}`.split(' ').map((end) => `x-${end}`);
+  const rows = await database.query(`select n from unnest($1::text[]) n where ${fn}.names_credential(n)`, [names]);
+  t.strictSame(
+    rows.map(({ n }) => n),
+    names.filter(hasCredential),
+  );
 });

@@ -74,7 +74,7 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
     strictly({ ...about, status: 429, retry_after: '1' }),
   );
   const stop = 'the upstream refuses all calls: their lane stops';
-  t.match(told(stop, 'locked'), strictly({ ...about, status: 401, message: 'Invalid API key' }));
+  t.match(told(stop, 'locked'), strictly({ ...about, queue: 'default', status: 401, message: 'Invalid API key' }));
   t.equal(lines.filter(({ msg }) => msg === stop).length, 1, 'once, not for each call');
 
   // If the first snapshot is slow, the metrics come without it.

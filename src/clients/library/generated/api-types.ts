@@ -404,7 +404,7 @@ export interface BatchAnswer {
   replayed: boolean;
   /** Items by verdict */
   counts: ItemCounts;
-  /** For people: a duplicate may need its own call, as after a change of `base_url`, or an accepted item may apply a call twice, as after its key has expired. Absent if there are none */
+  /** For people: a duplicate may need its own call, as after a change of `base_url`; an accepted item may apply a call twice, as after its key has expired; or an upstream or account overrides a header of an item. Absent if there are none */
   warnings?: string[];
   /** In the order of the items sent */
   items: {
@@ -4171,7 +4171,7 @@ export type StreamAnswer =
   | {
       /** The last line of a stream that is complete */
       summary: BatchProgress;
-      /** For people: a duplicate may need its own call, as after a change of `base_url`, or an accepted item may apply a call twice, as after its key has expired. Absent if there are none */
+      /** For people: a duplicate may need its own call, as after a change of `base_url`; an accepted item may apply a call twice, as after its key has expired; or an upstream or account overrides a header of an item. Absent if there are none */
       warnings?: string[];
       /** Never sent. A stream has it in `Sluice-Batch-Id` */
       batch_id?: unknown;

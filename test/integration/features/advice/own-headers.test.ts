@@ -65,7 +65,9 @@ for (const [name, options] of Object.entries({
 })) {
   t.test(`the advice is to correct the credentials if ${name}`, async (t) => {
     const s = await setup(t, options);
-    t.match(await s.ofPoll(), { title: /api refuses all calls/, advice: /New credentials continue the jobs/ });
+    const { title, advice } = await s.ofPoll();
+    t.match(title, /api refuses all calls/);
+    t.match(advice, /New credentials continue the jobs/);
   });
 }
 
@@ -74,5 +76,5 @@ t.test('credentials that exist already are the ones to correct', async (t) => {
   await s.database.query(
     `insert into sluice.accounts (upstream, partition_key, credentials_type, credentials) values ('api', '', 'bearer', '')`,
   );
-  t.match(await s.ofPoll(), { advice: /New credentials continue the jobs/ });
+  t.match((await s.ofPoll()).advice, /New credentials continue the jobs/);
 });

@@ -42,7 +42,7 @@ begin
          overload_in_flight = null, overload_until = null, overload_memory = null
    where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
      and fn.is_resumed_with(t, p_upstream, v_limits)
-     and not (p_keeps_cooldowns and fn.phase_of(t, v_now) = 'cooling');
+     and not (p_keeps_cooldowns and fn.is_in_cooldown(t, v_now));
   if p_keeps_cooldowns then
     select coalesce(array_agg(x.partition_key) filter (where w.until is null), '{}'), max(w.until)
       into v_tokens, kept_until
@@ -59,6 +59,13 @@ begin
   perform fn.resume_repeats(p_upstream, p_partition);
   return ceil(date_part('epoch', kept_until - v_now));
 end $$;
+
+create function fn.is_in_cooldown(t sluice.targets, p_now timestamptz) returns boolean language sql immutable as $$
+  select case fn.phase_of(t, p_now)
+           when 'cooling' then true
+           when 'down' then false when 'down_probing' then false
+           when 'open' then false when 'probing' then false when 'ramping' then false end
+$$;
 
 -- A resume concerns the rows of the upstream, and of the rate limits through which it shares cooldowns. A limit that an
 -- operator has closed has no `job_id`, and stays closed.

@@ -140,7 +140,7 @@ function keylessWarnings({ on_unknown, retry_statuses, rules = [] }: Partial<Ups
     return [{ pointer: '/on_unknown', code, message }];
   }
   const warn = (pointer: string, subject: string, statuses: readonly number[]): Issue[] => {
-    const message = `a POST can take effect twice, because ${subject} repeats it after a ${statuses.join(' or ')}, which can come after the API has done the work. Remove that status, unless the API documents that it has applied nothing`;
+    const message = `a POST can take effect twice, because ${subject} repeats it after a ${statuses.join(' or ')}, which can come after the API has done the work. Remove that status, unless you know that nothing was applied, as with a proxy that has not passed the call on`;
     return statuses.length > 0 ? [{ pointer, code, message }] : [];
   };
   const listed = ambiguousStatuses.filter((status) => retry_statuses?.includes(status));

@@ -38,7 +38,7 @@ function whyHeld({ size, hasElement, isUnlisted }: PackFacts): string {
   if (hasElement) return 'The job is held because of its own result in the response to its pack.';
   return isUnlisted
     ? `The job is held because the response to its pack of ${jobs(size)} had no clear result for it.`
-    : `The job is held because the API may have applied its pack of ${jobs(size)}, and Sluice cannot repeat that pack safely.`;
+    : `The job is held because the API may have applied its pack of ${jobs(size)}, and Sluice does not repeat that pack by itself.`;
 }
 
 /** What would keep later packs from this hold. A job that is in doubt after a refusal has the cap 1. */

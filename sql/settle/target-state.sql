@@ -121,7 +121,7 @@ begin
              'token', case when t.upstream is not null then
                json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
                                  'isFetching', t.lease_id is not null, 'isDropped', fn.is_dropped(t),
-                                 'isRepeated', fn.is_repeated(t),
+                                 'askAgainMs', case when fn.is_repeated(t) then fn.ms_of(t.retry_at) end,
                                  'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
                                  'quietUntilMs', fn.ms_of(t.quiet_until)) end)
       from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])

@@ -20,6 +20,9 @@ begin
   if was_usable and fn.awaits_refresh(t, l.id) then
     return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
   end if;
+  if was_usable and fn.is_repeated(t) and t.retry_at > p_now and fn.has_spent_tries(l.id) then
+    return fn.closed_gate(t.retry_at, 'token', t.partition_key);
+  end if;
   -- The token needs no refresh yet, or one is already requested.
   if was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
   select r.job_id into v_job from fn.first_jobs(l.id, 1) r;
@@ -31,9 +34,8 @@ begin
     return fn.stop_for_refusal(g, l, t, v_job);
   end if;
   if t.fetch_at is null and (t.access_token is null or t.refresh_at <= p_now) then
-    -- Live calls do not pause for a repeated token, because one bad call would then delay all the good ones.
-    update sluice.tokens x
-       set fetch_at = greatest(p_now, case when not (fn.is_repeated(t) and fn.is_live(l.tenant)) then t.retry_at end)
+    -- After a repeated token, only the refused jobs pause, because one bad call would otherwise delay all good ones.
+    update sluice.tokens x set fetch_at = greatest(p_now, case when not fn.is_repeated(t) then t.retry_at end)
      where x.upstream = t.upstream and x.partition_key = t.partition_key;
     -- The claim reports this to its worker.
     perform set_config('sluice.wants_token', 'on', true);
@@ -82,6 +84,12 @@ $$;
 create function fn.is_repeated(t sluice.tokens) returns boolean language sql immutable as $$
   select t.error is null and t.retry_at is not null
 $$;
+
+-- Whether the lane has tried a repeated token in vain (src/engine/decisions/targets/stop.ts).
+create function fn.has_spent_tries(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.stops s where s.lane_id = p_lane and s.state = 'resumed' and s.tries > 0);
+end $$;
 
 -- A fetch has brought the refused token back. Returns the earliest time for the next fetch. The pauses double from a
 -- second. null: they have taken about a minute, so the token is not just about to expire.

@@ -248,7 +248,7 @@ export const tokens = sluice.table(
     leaseUntil: instant('lease_until'),
     /** Of the last lease, until its result is written. A write with another one is stale. */
     leaseId: uuid('lease_id'),
-    /** After a fetch that failed or brought a refused token back, the next one begins no earlier. */
+    /** After a failed fetch, the next one begins no earlier. After a repeated token, refused jobs wait until then. */
     retryAt: instant('retry_at'),
     /** Until then, the token is new, and its refusal counts towards a stop; null: a call was accepted since the last refusal. */
     trialUntil: instant('trial_until'),

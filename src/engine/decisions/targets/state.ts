@@ -249,7 +249,7 @@ export interface Stop {
   refused: readonly string[];
   /** The jobs that were refused with earlier credentials. The next try avoids them. */
   suspects: readonly string[];
-  /** How many tries the API has refused. */
+  /** How many tries the API has refused. A `resumed` stop with tries waits for `askAgainMs` of its token. */
   tries: number;
   /** When one job tries again. `probe_s` is the length of that wait. null: the stop waits for a person. */
   probe_at?: number | null;
@@ -265,8 +265,8 @@ export interface Token {
   readonly version: number;
   /** A worker is fetching the next token, so the provider may have revoked this one. */
   readonly isFetching: boolean;
-  /** The provider has answered a refusal with the same token, and may soon have a new one. */
-  readonly isRepeated: boolean;
+  /** The provider has answered a refusal with the same token, and may have a new one at this time. null: not so. */
+  readonly askAgainMs: number | null;
   /** The token was discarded, so the next call needs a new one. */
   isDropped: boolean;
   /** The token was recently fetched because of a refusal, and no call has succeeded with it yet. */

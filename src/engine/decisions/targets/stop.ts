@@ -125,12 +125,17 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const areTriesSpent = tries >= (lane.isFifo ? 1 : 2);
   // Some providers repeat a token until it expires, and the API's clock may be ahead. If calls have worked, such a
   // token is no renewal, so it is fetched again after a pause (`fn.after_repeated_token`).
-  if (token?.isNew && token.isRepeated && row.acceptedAgoMs !== undefined && (areTriesSpent || !lane.hasUntried)) {
-    token.isDropped = true;
+  const quietForMs = (token?.quietUntilMs ?? 0) - nowMs;
+  const mayEndSoon = token?.isNew && token.askAgainMs !== null && row.acceptedAgoMs !== undefined && quietForMs <= 0;
+  if (mayEndSoon && (areTriesSpent || !lane.hasUntried)) {
+    // The token may still be good for others, so only this job waits, or this lane (`fn.has_spent_tries`).
+    const delayMs = Math.ceil(token.askAgainMs - nowMs);
+    if (delayMs <= 0) token.isDropped = true;
+    else if (lane.hasUntried) return { ...resumed(next, call, nowMs), tries };
+    else amend(call, (each) => ({ ...each, next: { kind: 'scheduled', reason: null, delayMs } }));
     return resumed(next, call, nowMs);
   }
   if (token === null || token.isNew) return areTriesSpent ? { ...next, state: 'stopped' } : next;
-  const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
   else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;
   // No other job can show who is to blame, so this one waits until a token may be fetched.
@@ -207,6 +212,8 @@ export function accept(stop: Stop | null, token: Token | null, call: Call): Stop
   if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
   if (hasProbed && !isAccepted) return postponeProbe(stop, call);
   if (!isAccepted || hasOldCredentials(token, call)) return stop;
+  // The refused token has come back and works, so it was not to blame.
+  if (token?.isUnproven && token.askAgainMs !== null) token.quietUntilMs = call.nowMs + quietMs;
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
   if (hasProbed) return null;
   if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {

@@ -28,10 +28,12 @@ interface Story {
   /** The provider's token at this time. The API accepts only `new`, and `old` for the first job. */
   readonly tokenAt: (atS: number) => string;
   readonly hasWorked?: boolean;
+  /** A job that the API accepts with any token comes every 20 s, or as stated, for this account. */
+  readonly good?: { readonly partitionKey?: string; readonly everyS?: number };
 }
 
 /** Runs until all jobs have succeeded, the lane has stopped, or two minutes are over. */
-async function play(t: Test, { jobs, tokenAt, hasWorked = true }: Story) {
+async function play(t: Test, { jobs, tokenAt, hasWorked = true, good }: Story) {
   const store = await useSteppedClaims(t);
   const { database } = store;
   const credentials = oauth2RefreshToken.schema.parse({
@@ -45,19 +47,29 @@ async function play(t: Test, { jobs, tokenAt, hasWorked = true }: Story) {
   );
   await inTransaction(database, (client) => storeCredentials(client, vault, account, credentials));
   await store.addJobs({ count: jobs + Number(hasWorked) });
-  const seen = { atS: 0, fetches: 0, succeeded: 0, isStopped: false };
+  const seen = { atS: 0, fetches: 0, succeeded: 0, isStopped: false, longestWaitS: 0 };
+  const goodSince: number[] = [];
+  let goodCalls = 0;
   const send = async () => response(200, { access_token: tokenAt(seen.atS), expires_in: 3_600 });
   const sender = { send, sparesOf: () => undefined, close: async () => {} };
   const dependencies = { sender, clock: systemClock, vault, readSecret: () => undefined };
   const isAccepted = ({ holder }: ClaimedJob): boolean =>
     (hasWorked && seen.succeeded === 0) || vault.open(Buffer.from(holder!.accessToken!, 'base64'), account) === 'new';
   while (seen.atS < 120 && !seen.isStopped && seen.succeeded < jobs + Number(hasWorked)) {
+    if (good !== undefined && seen.atS >= (goodSince.length + 1) * (good.everyS ?? 20)) {
+      await store.addJobs({ count: 1, partitionKey: good.partitionKey ?? '', body: '"good"' });
+      goodSince.push(seen.atS);
+    }
     const [job] = (await store.claim(1)).jobs;
     if (job === undefined) {
       const [lease] = (await leaseTokens(database, { max: 1, ofOneUpstream: 1, busy: {} })).leases;
       if (lease !== undefined)
         await endFetch(database, lease, await fetchToken(lease, upstream(), () => 0, dependencies));
       seen.fetches += Number(lease !== undefined);
+    } else if (job.body === '"good"') {
+      seen.longestWaitS = Math.max(seen.longestWaitS, seen.atS - goodSince[goodCalls++]!);
+      await store.settle([job], { laneId: job.laneId, tokenVersion: job.token!.version });
+      if (good!.partitionKey === undefined) break;
     } else {
       const isGood = isAccepted(job);
       const refused = { ...refusal, ...(hasWorked && { acceptedAgoMs: 1_000 }) };
@@ -96,3 +108,16 @@ t.test('a token that never worked, or a refused renewal, stops the lane at once'
     await t.test(async (t) => t.has(await play(t, { jobs: 10, ...story }), { fetches: 2, isStopped: true }));
   }
 });
+
+t.test('a job that is refused alone does not delay a later job', async (t) => {
+  const seen = await play(t, { jobs: 1, tokenAt: () => 'old', good: { everyS: 25 } });
+  t.ok(seen.atS < 27);
+});
+
+for (const everyS of [4, 20]) {
+  t.test(`a refused lane stops, and delays no other lane with its token (a call every ${everyS} s)`, async (t) => {
+    const seen = await play(t, { jobs: 100, tokenAt: () => 'old', good: { partitionKey: 'other', everyS } });
+    t.equal(seen.isStopped, true);
+    t.ok(seen.longestWaitS < 2);
+  });
+}

@@ -96,7 +96,7 @@ function Plan({ verb, jobs, byState }: PlanProps) {
         <p>
           {needsRedrive(jobs)
             ? 'A pack that can keep its idempotency key is retried only if all its jobs are among these.'
-            : 'The jobs are retried one by one, so a pack that can keep its idempotency key stays held.'}
+            : 'The jobs are retried one by one, so a pack that can keep its idempotency key stays held. Retry it from the page of one of its jobs.'}
         </p>
       )}
     </>

@@ -17,6 +17,7 @@ interface GroupActionProps {
 }
 
 interface Changed extends Pick<BatchRetried, 'in_doubt' | 'warnings'> {
+  readonly changed?: number;
   readonly redriven?: number;
   readonly retried?: number;
   readonly dismissed?: number;
@@ -37,7 +38,7 @@ export function GroupAction({ children, request, effect, note, main = false }: G
   const conditions = describeFilter(request.body.filter ?? {});
   const send = async (dryRun: boolean) => {
     const answer = await call<Changed>('POST', request.path, { headers, body: { ...request.body, dry_run: dryRun } });
-    const changed = answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
+    const changed = answer.changed ?? answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
     const { skipped, overtaken = 0 } = answer;
     return { changed, skipped: skipped - overtaken, overtaken, doubts: doubtNotes(answer) };
   };

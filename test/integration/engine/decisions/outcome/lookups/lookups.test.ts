@@ -116,7 +116,7 @@ t.test('a lookup that keeps failing leaves the probe of a stop to a call', async
   t.same(await states(), { scheduled: 'a', succeeded: 'bc' });
 });
 
-t.test('a retry that breaks a seal looks first', async (t) => {
+t.test('a retry after a broken seal looks first', async (t) => {
   const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
   const { lose, define, repeat, act, job } = await setup(t, {
     idempotency_header: 'Idempotency-Key',

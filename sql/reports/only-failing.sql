@@ -175,7 +175,7 @@ returns table (epoch int, started_at timestamptz, status int, error text, looks_
   select q.epoch, q.started_at, q.status, q.error, q.sent_at is null or coalesce(q.status, 0) in (502, 503),
          false, true, false
     from (select * from sluice.reconciliations x where x.job_id = p_job order by x.epoch desc limit 1) q
-   where q.verdict = 'unclear' and coalesce(q.status, 500) >= 500
+   where q.verdict = 'unclear' and fn.is_server_failure(coalesce(q.status, 500))
   order by 1 desc limit 1
 $$;
 

@@ -8,6 +8,7 @@
  * - The deciding response counts as the response to the job's call, and goes through the usual decisions (`ending.ts`).
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isServerFailure } from '../../../system/job-values.ts';
 import { storedPhrases } from '../../../system/stored-phrases.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Ending, Follow } from '../../model/definitions/follow.ts';
@@ -127,7 +128,7 @@ export function decidePoll(
   const answered = { ...failed, answeredWithoutThrottle: true };
   if (meaning === 'stop')
     return { ...answered, reception: 'refused', error: describeStop(seen, answer, reading, upstream) };
-  if (status >= 500 || bodyError !== undefined) return answered;
+  if (isServerFailure(status) || bodyError !== undefined) return answered;
   // The API has handled the poll, but no rule reports an ending. The usual `for_s` applies.
   const next = nextPoll(follow, operation.ageMs, askedMs);
   if (status > 299) return { ...answered, next, reception: 'answered' };

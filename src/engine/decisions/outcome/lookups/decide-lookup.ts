@@ -9,6 +9,7 @@
  * - A job that is unsafe to repeat is sent again only if its record is surely absent, or a person has asked for it.
  * - Every series of lookups ends, at the latest with a hold.
  */
+import { isServerFailure } from '../../../../system/job-values.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { isWithdrawn, type UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { throttleOf } from '../decide-answer.ts';
@@ -95,8 +96,8 @@ function decideAnswer(asked: LookupFacts, answer: UpstreamAnswer): LookupDecisio
     if (meaning === 'throttle') return afterRefusal(facts, reading, error);
     const minMs = rule === null ? longestRefusalMs : 0; // Without a rule, `unavailable` is a spent quota.
     if (meaning === 'unavailable') return { ...afterFailure(facts, delayMs, error, minMs), code: 'unavailable' };
-    if (status >= 500) return { ...afterFailure(facts, delayMs, error), ...answered };
-    // An error such as a 408 may pass, so ask again. `afterFinding` could send the call of a job that a person has
+    if (isServerFailure(status)) return { ...afterFailure(facts, delayMs, error), ...answered };
+    // An error such as a 425 may pass, so ask again. `afterFinding` could send the call of a job that a person has
     // retried.
     if (meaning === 'retry') return { ...askAgain(facts, delayMs, error), ...answered };
   }

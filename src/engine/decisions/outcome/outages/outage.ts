@@ -4,6 +4,7 @@
  *
  * src/engine/decisions/targets/outages/outage.ts decides from the signs of all replicas whether there is an outage.
  */
+import { isServerFailure } from '../../../../system/job-values.ts';
 import type { Step } from '../../../model/jobs/job.ts';
 import { cancelledCode, missingSecretCode, type UpstreamAnswer, unfitBodyCode } from '../../../model/jobs/outcome.ts';
 import { locationOf, mayFollowEffect } from '../redirect.ts';
@@ -34,7 +35,7 @@ export function failedAsInOutage(
   if (result.kind !== 'answered') return lacksResponse(result);
   if (code === 'unavailable') return true;
   // These GETs ask about an earlier call, and have a verdict instead of an outcome.
-  if (step === 'lookup' || step === 'poll') return verdict === 'unclear' && result.answer.status >= 500;
+  if (step === 'lookup' || step === 'poll') return verdict === 'unclear' && isServerFailure(result.answer.status);
   return outcome === 'timeout' || (serverError === true && (outcome === 'error' || outcome === 'unknown'));
 }
 

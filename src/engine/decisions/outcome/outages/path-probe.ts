@@ -1,11 +1,12 @@
 /**
  * While an API is down, Sluice tests now and then whether it is back. If the upstream has an `outage.probe_path` such
- * as `/health`, that probe is a GET of the path, so that no job's call is risked. This file reads the result: a 5xx or
+ * as `/health`, that probe is a GET of the path, so that no job's call is risked. This file reads the result: a 5xx, a 408 or
  * no response is `failed`, a 429 is `throttled`, and a 200 or even a 404 is `passed`.
  *
  * The GET borrows the lease of a waiting job, and its room in the rate limits. That job spends nothing, records no
  * attempt, and returns to its position in the queue.
  */
+import { isServerFailure } from '../../../../system/job-values.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { isWithdrawn } from '../../../model/jobs/outcome.ts';
 import { throttleOf } from '../decide-answer.ts';
@@ -29,5 +30,5 @@ export function decidePathProbe(
   }
   const { meaning, status, retryAfter } = readAnswer(result.answer, upstream, nowWallMs);
   if (meaning === 'throttle') return { ...returned, verdict: 'throttled', throttle: throttleOf(retryAfter, upstream) };
-  return { ...returned, verdict: meaning === 'unavailable' || status >= 500 ? 'failed' : 'passed' };
+  return { ...returned, verdict: meaning === 'unavailable' || isServerFailure(status) ? 'failed' : 'passed' };
 }

@@ -105,6 +105,7 @@ t.test('a time outlasts the usual throttles, and a stated number only for a fail
 t.test('lookups go on while the API is down and the job has time', async (t) => {
   const job = { ...order, outcomeUnknown: true, reconcileFailures: 100, failingAgeMs: hourMs };
   t.equal(fate(answered(502), job, { ...forADay, lookups }, decideLookup), 'scheduled');
+  t.equal(fate(answered(408), job, { ...forADay, lookups }, decideLookup), 'scheduled');
   t.equal(fate(answered(502), job, { ...noTime, lookups }, decideLookup), 'outcome_unknown');
   t.equal(fate(answered(400), job, { ...forADay, lookups }, decideLookup), 'outcome_unknown');
 });
@@ -115,7 +116,8 @@ t.test('the probe of a path passes with any response that does not say that the 
     t.strictSame([next.kind, outcome, charge], ['ready', null, 'none']);
     return verdict;
   };
-  for (const result of [answered(500), answered(503), timeout, noConnection]) t.equal(probe(result), 'failed');
+  for (const result of [answered(408), answered(500), answered(503), timeout, noConnection])
+    t.equal(probe(result), 'failed');
   t.equal(probe(answered(200), maintenance), 'failed');
   t.equal(probe(answered(429)), 'throttled');
   for (const status of [200, 301, 401, 404]) t.equal(probe(answered(status)), 'passed');

@@ -57,7 +57,7 @@ t.test('the lookup of a retry outlasts a passing error, and an unclear result ke
   await lose(order('a'));
   await define({ lookups: [lookup] });
   await act('a', 'retry');
-  await after(1000, response(408));
+  await after(1000, response(425));
   t.same(await after(1000, ({ method }) => (method === 'GET' ? listing('other') : response(429))), [
     'GET /orders?ref=a',
   ]);
@@ -126,6 +126,7 @@ t.test('a retry after a broken seal looks first', async (t) => {
   await lose(...elements('ab'));
   await define({ lookups });
   t.notMatch((await job('a', '/explain')).waiting_on[0].detail, /lookup/, 'a retry of the whole pack makes none');
+  await act('b', 'cancel');
   await act('a', 'retry');
   t.same(await repeat(2, findsAll), ['GET /orders?ref=a']);
 });

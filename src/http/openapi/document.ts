@@ -340,8 +340,9 @@ function nameObjectsInUnions(schemas: Converted): void {
         if (object.type !== 'object') continue;
         const word = member.replace(/(?:^|_)(.)/g, (_, letter: string) => letter.toUpperCase());
         const name = union.replace(/(Input)?$/, `${word}${property.items ? 'Item' : ''}$1`);
-        if (!isDeepStrictEqual(schemas[name] ?? object, object)) throw new Error(`two schemas are named ${name}`);
-        schemas[name] = { ...object };
+        const named = { ...object, description: object.description ?? property.description };
+        if (!isDeepStrictEqual(schemas[name] ?? named, named)) throw new Error(`two schemas are named ${name}`);
+        schemas[name] = named;
         for (const keyword of Object.keys(object)) if (keyword !== 'description') delete object[keyword];
         object.$ref = `#/components/schemas/${name}`;
       }

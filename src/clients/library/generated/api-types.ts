@@ -4183,7 +4183,15 @@ export type StreamAnswer =
       batch_id?: unknown;
     };
 
-export type StreamAnswerErrorsItem = ItemError;
+/** The errors; empty or absent if there are none */
+export interface StreamAnswerErrorsItem {
+  /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
+  pointer?: string;
+  /** Stable, for programs */
+  code: string;
+  /** For people */
+  message: string;
+}
 
 /** One item per line, each at most 16 MiB, any number of them; blank lines are ignored */
 export interface StreamLineInput {

@@ -81,6 +81,8 @@ t.test('an obstacle of an upstream is also the condition of its limit and its ba
   await s.send('POST', '/admin/upstreams/api/pause');
   await everywhere('paused', /^The upstream api is paused\.$/);
   await s.send('POST', '/admin/upstreams/api/resume');
+  await everywhere('cooling', /^api is cooling/);
+  await s.send('POST', '/admin/upstreams/api/resume');
   await everywhere('probing', /^Calls to api start again step by step/);
 
   await s.database.query(`update sluice.targets set reason = 'outage'`);

@@ -9,7 +9,7 @@
 import { addOption, option, type Sentence, sentence, terminalOption, textOf, wording } from './sentence.ts';
 
 /** Why a row is not sent: it would repeat a POST, its call is still open, or a step after `decideRow` stops it. */
-export type NotSent = RepeatsPost | 'running' | 'held' | 'behind' | StoppedLater;
+export type NotSent = RepeatsPost | 'waiting' | 'running' | 'held' | 'behind' | 'headers' | StoppedLater;
 type RepeatsPost = 'edited' | 'reshaped' | 'rekeyed';
 type StoppedLater = 'shown' | 'shown-held' | 'respelled' | 'unfiltered' | 'later';
 
@@ -35,6 +35,17 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     cause: 'the call before the edit has succeeded or is suspect',
     remedy: alone,
   },
+  waiting: {
+    state: 'rejected',
+    isEdit: true,
+    cause: 'the call before the edit can still be sent',
+    remedy: sentence`To send the edited row instead, ${wording('add', 'choose')} ${option('--replace')}. To send both, let the earlier call end first. Without a service, that needs a run of the earlier table`,
+  },
+  headers: {
+    state: 'rejected',
+    cause: 'the waiting call of this id may have other headers, and so be for another store',
+    remedy: sentence`If it is, add the store's column to ${option('--key-column')}. If it is not wanted, cancel that call, and send the table again`,
+  },
   running: {
     state: 'rejected',
     isEdit: true,
@@ -44,8 +55,8 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   held: { state: 'held', cause: 'the call before the edit may have taken effect', remedy: decide },
   behind: {
     state: 'rejected',
-    cause: 'an earlier call to its URL waits, runs or is held, and could overwrite it',
-    remedy: sentence`Send the table again when that call has ended${wording('. If it is held, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ' or is cancelled')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first. "run --again" gives up the earlier call, but sends every row anew', '')}`,
+    cause: 'an earlier call to its record can still be sent, and could overwrite it',
+    remedy: sentence`Send the table again when that call has ended${wording('. If it is held or has failed, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ', or is cancelled or dismissed')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first', '')}`,
   },
   reshaped: {
     state: 'rejected',
@@ -54,8 +65,8 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   },
   rekeyed: {
     state: 'rejected',
-    cause: sentence`the same POST was sent with another ${option('--key-column')}`,
-    remedy: alone,
+    cause: 'the same POST was sent under another id, or without one',
+    remedy: sentence`If these are new records, such as next month's equal rents, add ${option('--columns')} new. If they are the same rows under new ids, keep ${option('--columns')} same in the command`,
   },
   respelled: {
     state: 'rejected',

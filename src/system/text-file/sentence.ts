@@ -20,6 +20,8 @@ export type FormOption =
   | '--key-column'
   | '--merge-equal'
   | '--updates'
+  | '--replace'
+  | '--ordering-key'
   | '--first'
   | '--rows'
   | '--columns'

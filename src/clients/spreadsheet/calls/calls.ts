@@ -7,6 +7,7 @@
  * file with one header row, `numberOf(0)` tells the user that this is row 2.
  */
 
+import type { Sentence } from '../../../system/text-file/sentence.ts';
 import type { Objection } from '../objections/objection.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
@@ -45,7 +46,7 @@ export interface CallOptions extends Reading {
   readonly empty?: EmptyMode | undefined;
   /** `send`: a write such as `DELETE /members?email=`, whose query has an empty cell, raises no objection. */
   readonly emptyQuery?: 'send' | undefined;
-  /** `send`: two rows that write different values to one URL raise no objection. */
+  /** `send`: the calls add values, such as notes. A row's id is then its whole request with its key cells. */
   readonly sameUrl?: 'send' | undefined;
   /** `send`: a row that is shaped like a footer, a sum or a second header raises no objection. */
   readonly strayRows?: 'send' | undefined;
@@ -59,7 +60,10 @@ export interface CallOptions extends Reading {
    * If a column is named `a:path`, it means that column.
    */
   readonly columnNames?: readonly string[];
-  readonly keyColumn?: string | undefined;
+  /** The columns whose cells are a row's id. */
+  readonly keyColumn?: string | readonly string[] | undefined;
+  /** A template for the record that a row writes to, or `none`. Default: see record-order.ts. */
+  readonly orderingKey?: string | undefined;
   /**
    * The cells of the key column that a sync has already sent. An odd spelling such as `101.0` raises no objection in
    * them, because a correction would make them new records.
@@ -67,7 +71,7 @@ export interface CallOptions extends Reading {
   readonly knownKeys?: ReadonlyMap<string, unknown> | undefined;
   /** Returns a function that sees each row while the file is checked. @param table undefined: the rows are JSON */
   readonly watch?: ((unit: Calls['unit'], table?: CallTable) => (number: number, item: RowItem) => void) | undefined;
-  /** true: equal POSTs become one call. false: the command cannot merge them, so no message offers it. */
+  /** true: the id of a POST is its whole request. false: the command cannot merge them, so no message offers it. */
   readonly mergeEqual?: boolean | undefined;
   /** Whether the hidden rows of a workbook make calls. Default: all rows do, and hidden rows raise an objection. */
   readonly rows?: 'visible' | 'all' | undefined;
@@ -88,7 +92,7 @@ export function destinationOf({ scope, partitionKey }: CallOptions): string {
 export interface RowItem {
   readonly text: string;
   readonly key: string;
-  /** The cell of the key column. */
+  /** The cells of the key columns, as one text. */
   readonly keyCell: string | undefined;
   /** Identifies the request without its body. */
   readonly target: string;
@@ -118,6 +122,13 @@ interface EmptyVariant {
   readonly mayBeReshaped: boolean;
 }
 
+interface RowOrder {
+  /** The labelled items, each with the ordering key of its record. */
+  readonly items: () => AsyncIterable<string>;
+  /** Why the user must name the record. undefined: there is no need. */
+  readonly doubt: Sentence | undefined;
+}
+
 export interface Calls {
   /**
    * What the file has:
@@ -133,8 +144,10 @@ export interface Calls {
   readonly result?: ResultInput;
   /** For a table that looks like a result whose own columns were changed. It is also among `objections`. */
   readonly resultObjection?: Objection | undefined;
-  /** For a table: the options with which its rows were turned into calls. */
+  /** For rows: the options with which its rows were turned into calls. */
   readonly options?: CallOptions;
+  /** For rows: whether a header takes a cell. */
+  readonly hasHeaderCells?: boolean;
   readonly objections: readonly Objection[];
   /** For POSTs: the keys that their rows have with another `--empty`, `--nulls` or `--merged-cells`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
@@ -143,9 +156,11 @@ export interface Calls {
    * record, so they are not sent. Absent with `--empty-query send`.
    */
   readonly lostFilters?: ReadonlySet<number>;
-  /** With a key column: its cell for each index. */
-  readonly keyCells?: () => AsyncIterable<string>;
-  /** The start of that cell, for messages. It is kept in memory, because the output may overwrite the input file. */
+  /** For rows: the columns that have another value in each row. */
+  readonly uniqueColumns?: () => Promise<string[]>;
+  /** With key columns: their cells for each index. */
+  readonly keyCells?: () => AsyncIterable<readonly string[]>;
+  /** The start of those cells, for messages. It is kept in memory, because the output may overwrite the input file. */
   readonly shortKeyOf?: (index: number) => string;
   /** The `state` that a result shows for this row, if its own columns belong to this method and path. */
   readonly shownState?: (index: number) => string | undefined;
@@ -166,8 +181,8 @@ export interface Calls {
   readonly numberedItems?: () => AsyncIterable<readonly [number, RowItem]>;
   /** For rows: the same items, each with its label. */
   readonly labelledItems?: () => AsyncIterable<string>;
-  /** For rows that write to records: the labelled items, each with the ordering key of its record. */
-  readonly orderedItems?: () => AsyncIterable<string>;
+  /** For rows that get ordering keys. */
+  readonly order?: RowOrder | undefined;
   /** The position in the file, from 1. */
   readonly numberOf: (index: number) => number;
   /** As JSON text, so that a number stays a number. undefined: the file has no batch lines. */

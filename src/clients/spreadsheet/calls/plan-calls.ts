@@ -37,7 +37,7 @@ export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: Abo
   if (kind === 'openai') return planBatchLines(json, bytes, options, signal);
   const maker = new RowItems({ ...options, columnNames: json.names });
   maker.refuseDoubleBraces(json.names);
-  return { kind, ...(await planRows(objectRows(json), maker, options, signal)) };
+  return { kind, options, ...(await planRows(objectRows(json), maker, options, signal)) };
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Checks all rows of a file before any is sent, and returns them as calls. Each row must make a request that the
- * service accepts, and no two rows may make the same POST. Rows that are valid but probably wrong raise objections. The
+ * service accepts, and no two rows may have the same id. Rows that are valid but probably wrong raise objections. The
  * file may be large, so the returned calls read it again whenever they are used.
  */
 
@@ -55,29 +55,21 @@ export async function planRows(
   // Whether other options could give a POST another idempotency key (see `emptyVariants`).
   let hasVariants = false;
 
-  /**
-   * The error if an earlier row makes the same POST, or has the same cell in `--key-column`. null: there is no clash.
-   */
-  const clashOf = ({ keyCell }: RowItem, number: number, sameKeyRow?: number): Promise<Sentence> | Sentence | null => {
+  /** The error if an earlier row has the same id. null: there is no clash. */
+  const clashOf = ({ keyCell }: RowItem, number: number, sameKeyRow?: number): Sentence | null => {
     const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
+    const rows = `${unit} ${sameCell ?? sameKeyRow} and ${unit} ${number}`;
     // Two equal requests become one call. For POSTs, the user must ask for that.
     if (sameKeyRow !== undefined && (maker.method !== 'POST' || options.mergeEqual)) return null;
-    if (sameCell !== undefined) {
+    // The id of a note is its request with its key cells.
+    if (sameCell !== undefined && (sameKeyRow !== undefined || !options.sameUrl)) {
       const mayMerge = sameKeyRow !== undefined && options.mergeEqual !== false;
       const merge = !mayMerge ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
-      return sentence`${unit} ${sameCell} and ${unit} ${number} both have ${quoted(keyCell!)} in column ${quoted(options.keyColumn!)}. ${option('--key-column')} needs another value in each row${merge}`;
+      const columns = maker.keyColumns.map(({ column }) => quoted(column)).join(' and ');
+      return sentence`${rows} both have ${quoted(keyCell!)} in column ${columns}. ${option('--key-column')} needs another value in each row${merge}`;
     }
-    return sameKeyRow === undefined ? null : samePostWords(sameKeyRow, number);
-  };
-
-  let copies: ReadonlyMap<number, number> | undefined;
-  const samePostWords = async (first: number, second: number): Promise<Sentence> => {
-    copies ??= await findCopies(source, signal);
-    const areEqual = (copies.get(first) ?? first) === copies.get(second);
-    const toSendBoth = areEqual
-      ? ', because they are equal in all columns. To send both, add a column with an id for each row that no other file uses, and name it'
-      : '. To send both, name a column that differs';
-    return sentence`${unit} ${first} and ${unit} ${second} make the same POST${toSendBoth} with ${option('--key-column')}. To send one call, use ${option('--merge-equal')}`;
+    if (sameKeyRow === undefined) return null;
+    return sentence`${rows} make the same POST. To send both, give each an id that no later record gets, and name its column with ${option('--key-column')}. To send one call, use ${option('--merge-equal')}`;
   };
 
   for await (const row of source.rows()) {
@@ -94,9 +86,9 @@ export async function planRows(
       if (wholeFilter?.every((cell) => row.cell(cell).text.trim() === '')) unfiltered.add(numbers.length - 1);
       hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
       const sameKeyRow = keys.add(item.key, row.number);
-      if (sameKeyRow === undefined) order.look(item);
+      if (sameKeyRow === undefined) order.look(item, row.number, unit);
       const clash = clashOf(item, row.number, sameKeyRow);
-      if (clash !== null) problems.add(await clash);
+      if (clash !== null) problems.add(clash);
     } catch (error) {
       if (!(error instanceof RowProblem)) throw error;
       problems.add(
@@ -119,7 +111,7 @@ export async function planRows(
     }
   }
   async function* readKeyCells() {
-    for await (const row of source.rows()) yield maker.keyCellOf(row)!;
+    for await (const row of source.rows()) yield maker.keyCellsOf(row);
   }
   /**
    * The idempotency keys that each row would have with another `--empty`, `--nulls` or `--merged-cells`. A run uses
@@ -152,32 +144,34 @@ export async function planRows(
     objections: [...checks.objections(), ...(await conflicting.objections(numberedItems()))],
     ...(hasVariants && { emptyVariants }),
     ...(unfiltered.size > 0 && { lostFilters: unfiltered }),
-    ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
+    uniqueColumns: () => findUniqueColumns(source, signal),
+    hasHeaderCells: maker.hasHeaderCells,
+    ...(maker.keyColumns.length > 0 && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
     sha256: digest.hex(),
     unit,
     lines: items,
     items,
     numberedItems,
     labelledItems,
-    ...(order.namesRecords && { orderedItems: () => labelledItems(true) }),
+    ...(order.namesRecords && { order: { items: () => labelledItems(true), doubt: order.doubt } }),
     numberOf: (index) => numbers.at(index),
     customIdOf: () => undefined,
   };
 }
 
-/**
- * Finds the rows that repeat an earlier row in all cells outside the URL. Maps each to the number of that earlier row.
- */
-async function findCopies(source: RowSource, signal: AbortSignal | undefined): Promise<Map<number, number>> {
-  const bodies = new FirstIndexes();
-  const copies = new Map<number, number>();
+/** The columns that have a cell in each row, and never the same one twice. */
+async function findUniqueColumns(source: RowSource, signal: AbortSignal | undefined): Promise<string[]> {
+  let unique: Map<string, FirstIndexes> | undefined;
   for await (const row of source.rows()) {
     signal?.throwIfAborted();
-    const body = unlessProblem(() => row.wholeBody());
-    const first = body === undefined ? undefined : bodies.add(body, row.number);
-    if (first !== undefined) copies.set(row.number, first);
+    const cells = new Map(row.allCells());
+    unique ??= new Map([...cells.keys()].map((column) => [column, new FirstIndexes()]));
+    for (const [column, seen] of unique) {
+      const cell = cells.get(column)?.trim();
+      if (!cell || seen.add(cell, 0) !== undefined) unique.delete(column);
+    }
   }
-  return copies;
+  return [...(unique?.keys() ?? [])];
 }
 
 /** undefined: `make` has found a problem with the row. */

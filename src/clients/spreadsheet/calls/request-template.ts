@@ -28,6 +28,21 @@ export function parsePath(path: string, columns: readonly string[] = []): Templa
   const template = parseTemplate(path, 'the path');
   const problem = pathProblem(withSamples(template));
   if (problem !== null) throw new FileError(`the path ${problem}`);
+  return withPathCells(template, columns);
+}
+
+/** Parses `--ordering-key`. undefined: it is `none`. */
+export function parseRecord(text: string, columns: readonly string[] = []): Template | undefined {
+  if (text.trim() === '') throw new FileError(sentence`${option('--ordering-key')} is empty. For no order, write none`);
+  const template = parseTemplate(text, option('--ordering-key'));
+  if (/^none$/i.test(text.trim())) return undefined;
+  // A column's bare name would put all rows in one line, behind each call that fails.
+  if (columns.some((column) => columnKey(column) === columnKey(text)))
+    throw new FileError(sentence`${option('--ordering-key')} is a template. For the cell, write {${text}}`);
+  return withPathCells(template, columns);
+}
+
+function withPathCells(template: Template, columns: readonly string[]): Template {
   return template.map((part, at) => {
     if (typeof part === 'string' || part.type !== 'text') return part;
     const [, name] = /^(.+):\s*path$/is.exec(part.column) ?? [];

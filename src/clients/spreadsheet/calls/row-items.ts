@@ -4,7 +4,7 @@
  *
  * The item's idempotency key is `row-` and a digest, so the same row gets the same key in every run, and is not sent
  * twice. The key comes from the upstream and account, the method, the path, the body, the cells in the headers, and the
- * cell of `--key-column`. It does not depend on the position of the row, the order of the columns, or any other option.
+ * cells of `--key-column`. It does not depend on the position of the row, the order of the columns, or any other option.
  *
  * A header's name and fixed text are not in the key. After a change to them, `run` sends only waiting and retried rows,
  * with new keys, and the other rows become `conflict`. Without a service, a new header that has no `{column}` belongs
@@ -37,11 +37,12 @@ import {
   parseBody,
   parseHeaders,
   parsePath,
+  parseRecord,
   templatesIn,
 } from './request-template.ts';
 import { type LabelCells, labelCells, labelOf } from './row-label.ts';
 import type { SourceRow } from './row-sources.ts';
-import { type Placeholder, placeholdersOf, type Template, type Values } from './template.ts';
+import { hasPlaceholder, type Placeholder, placeholdersOf, type Template, type Values } from './template.ts';
 
 /** Hex digits of a digest in a key: 128 bits. */
 const digestLength = 32;
@@ -61,46 +62,70 @@ export class RowItems {
   readonly ids: readonly Placeholder[];
   /** The placeholders of a query that select the records of a write, as in `DELETE /members?email={email}`. */
   readonly filter: Filter | undefined;
+  readonly path: Template;
+  /** Sorted by name, so that the order of the options changes no id. */
+  readonly keyColumns: readonly Placeholder[];
+  /** The template of `--ordering-key`. */
+  readonly record: Template | undefined;
   /** The origin or the name of the upstream. */
   readonly #scope: string;
   /** What becomes of an empty cell in the body. */
   readonly #empty: EmptyMode;
   readonly #destination: string;
-  readonly #path: Template;
   readonly #headers: readonly HeaderTemplate[];
   readonly #inHeaders: readonly Placeholder[];
   readonly #body: BodyTemplate | undefined;
   readonly #bodyTemplates: readonly Template[];
-  readonly keyColumn: Placeholder | undefined;
   readonly #labelCells: LabelCells;
 
   /** Throws a FileError for a template that is wrong. */
   constructor(options: CallOptions) {
-    const { method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn } = options;
+    const {
+      method = 'POST',
+      defaultPath,
+      path = defaultPath,
+      headers = [],
+      body,
+      keyColumn = [],
+      orderingKey,
+    } = options;
     if (path === undefined)
       throw new FileError(sentence`its rows need a path, such as ${option('--path')} '/customers/{id}'`);
+    if (hasPlaceholder(options.partitionKey ?? '')) {
+      throw new FileError(
+        sentence`${option('--partition-key')} takes no placeholder, because it names one account for all rows. Send one file for each account`,
+      );
+    }
     this.method = method;
     this.sendsWholeRow = body === undefined && method !== 'GET' && method !== 'DELETE';
     this.#destination = destinationOf(options);
     this.#scope = options.scope;
     this.#empty = options.empty ?? 'keep';
-    this.#path = parsePath(path, options.columnNames);
-    this.ids = idsOf(this.#path);
-    this.filter = filterOf(method, this.#path);
+    this.path = parsePath(path, options.columnNames);
+    this.ids = idsOf(this.path);
+    this.filter = filterOf(method, this.path);
     this.#headers = parseHeaders(headers);
     this.#body = body === undefined ? undefined : parseBody(body);
-    this.keyColumn =
-      keyColumn === undefined ? undefined : { column: keyColumn.trim(), type: 'text', followsDollar: false };
-    this.inUrl = placeholdersOf(this.#path);
+    this.keyColumns = [...new Map([keyColumn].flat().map((column) => [columnKey(column), column.trim()]))]
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .map(([, column]) => ({ column, type: 'text', followsDollar: false }));
+    this.record = orderingKey === undefined ? undefined : parseRecord(orderingKey, options.columnNames);
+    this.inUrl = placeholdersOf(this.path);
     this.#inHeaders = this.#headers.flatMap(({ value }) => placeholdersOf(value));
     this.#bodyTemplates = [...templatesIn(this.#body), ...(options.otherTemplates ?? [])];
     const inBody = this.#bodyTemplates.flatMap(placeholdersOf);
-    this.placeholders = [...this.inUrl, ...this.#inHeaders, ...inBody, ...(this.keyColumn ? [this.keyColumn] : [])];
+    this.placeholders = [
+      ...this.inUrl,
+      ...this.#inHeaders,
+      ...inBody,
+      ...this.keyColumns,
+      ...placeholdersOf(this.record ?? []),
+    ];
     this.#labelCells = labelCells({
-      path: this.#path,
+      path: this.path,
       headers: this.#headers,
       body: this.sendsWholeRow ? 'whole' : this.#body,
-      keyColumn: this.keyColumn,
+      keyColumns: this.keyColumns,
     });
   }
 
@@ -109,14 +134,17 @@ export class RowItems {
     return labelOf(row, this.#labelCells, unit);
   }
 
-  /** undefined: there is no key column. */
-  keyCellOf(row: SourceRow): string | undefined {
-    return this.keyColumn && row.cell(this.keyColumn).text.trim();
+  get hasHeaderCells(): boolean {
+    return this.#inHeaders.length > 0;
+  }
+
+  keyCellsOf(row: SourceRow): string[] {
+    return this.keyColumns.map((column) => row.cell(column).text.trim());
   }
 
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */
   refuseDoubleBraces(columns: readonly string[]): void {
-    const parts = [this.#path, ...this.#headers.map(({ value }) => value), ...this.#bodyTemplates];
+    const parts = [this.path, ...this.#headers.map(({ value }) => value), ...this.#bodyTemplates];
     const literals = parts.flat().filter((part) => typeof part === 'string');
     for (const [, name] of literals.flatMap((literal) => [...literal.matchAll(/\{([^{}]+)\}/g)])) {
       if (!columns.some((column) => columnKey(column) === columnKey(name!))) continue;
@@ -136,7 +164,7 @@ export class RowItems {
       json: (placeholder) => cellJson(row.cell(placeholder), placeholder, marks.get(placeholder) ?? '.'),
     };
     const { method } = this;
-    const path = fillPath(this.#path, values, this.#scope);
+    const path = fillPath(this.path, values, this.#scope);
     const headers = this.#headers.map((header) => [header.name, fillHeader(header, values)]);
     const filled = this.sendsWholeRow
       ? fillWholeBody(row.wholeBody(), empty)
@@ -149,11 +177,13 @@ export class RowItems {
       const column = this.placeholders.find((each) => findFlattenedValue(row.cell(each).text))?.column;
       throw new RowProblem(flattenedAdvice, column ?? flattened[0]);
     }
-    const keyCell = this.keyCellOf(row);
-    if (keyCell === '')
+    const keyCells = this.keyCellsOf(row);
+    const keyCell = keyCells.length === 0 ? undefined : joinKeyCells(keyCells);
+    // One of several cells may be empty, as the variant of a product that has none.
+    if (keyCell !== undefined && keyCells.every((cell) => cell === ''))
       throw new RowProblem(
         sentence`is empty, but ${option('--key-column')} needs a value in each row`,
-        this.keyColumn!.column,
+        this.keyColumns[0]!.column,
       );
 
     // The item is joined as text, so that the numbers of the body keep their digits. The key comes first and is not
@@ -170,6 +200,11 @@ export class RowItems {
     const parts = { path, headers: headersByName, body: body ?? '', canonicalBody, values };
     return { key, keyCell, target, hasEmpty, parts, text: `{"idempotency_key":"${key}",${afterKey}` };
   }
+}
+
+/** Stored keys have a digest of this text, so it must never change. */
+export function joinKeyCells(cells: readonly string[]): string {
+  return cells.length === 1 ? cells[0]! : JSON.stringify(cells);
 }
 
 function refuseLarge(item: string): void {

@@ -17,12 +17,12 @@ export interface LabelTemplates {
   readonly headers: readonly HeaderTemplate[];
   /** `whole`: the columns that the URL does not use. undefined: the call has no body. */
   readonly body: BodyTemplate | 'whole' | undefined;
-  readonly keyColumn: Placeholder | undefined;
+  readonly keyColumns: readonly Placeholder[];
 }
 
 /** The cells that a label may use. Columns are compared by `columnKey`. */
 export interface LabelCells {
-  readonly keyColumn: string | undefined;
+  readonly keyColumns: ReadonlySet<string>;
   /** The most specific first: the path from its end, then the query. */
   readonly inUrl: readonly Placeholder[];
   readonly inBody: readonly Placeholder[] | 'whole';
@@ -34,7 +34,7 @@ export interface LabelCells {
 const maxCellLength = 80;
 
 /** Finds the candidates for labels, once for all rows. */
-export function labelCells({ path, headers, body, keyColumn }: LabelTemplates): LabelCells {
+export function labelCells({ path, headers, body, keyColumns }: LabelTemplates): LabelCells {
   const secret = new Set(headers.flatMap(({ value }) => placeholdersOf(value)).map(({ column }) => columnKey(column)));
   const [inPath, inQuery]: [Placeholder[], Placeholder[]] = [[], []];
   let before = '';
@@ -52,7 +52,7 @@ export function labelCells({ path, headers, body, keyColumn }: LabelTemplates): 
     if (names.some((name) => columnOf(name).isSecret)) secret.add(columnKey(placeholder.column));
   }
   return {
-    keyColumn: keyColumn && columnKey(keyColumn.column),
+    keyColumns: new Set(keyColumns.map(({ column }) => columnKey(column))),
     inUrl: [...inPath.reverse(), ...inQuery],
     inBody: body === 'whole' ? body : named.map(({ placeholder }) => placeholder),
     secret,
@@ -104,18 +104,18 @@ export function looksSecret(name: string, text: string): boolean {
   return columnOf(name).isSecret || secretValue.test(text);
 }
 
-function tellingCell(row: SourceRow, { keyColumn, inUrl, inBody, secret }: LabelCells): Candidate | undefined {
+function tellingCell(row: SourceRow, { keyColumns, inUrl, inBody, secret }: LabelCells): Candidate | undefined {
   const candidate = ([name, text]: readonly [string, string]) => ({ column: columnOf(name), text: text.trim() });
   const read = (placeholder: Placeholder) => candidate([placeholder.column, row.cell(placeholder).text]);
   const mayShow = ({ column, text }: Candidate) =>
     text !== '' && !column.isSecret && !secret.has(column.key) && !secretValue.test(text);
-  const isKey = ({ column }: Candidate) => column.key === keyColumn;
+  const isKey = ({ column }: Candidate) => keyColumns.has(column.key);
 
   const ofUrl = inUrl.map(read).filter(mayShow);
-  const first = keyColumn === undefined ? ofUrl[0] : ofUrl.find(isKey);
+  const first = keyColumns.size === 0 ? ofUrl[0] : ofUrl.find(isKey);
   if (first !== undefined) return first;
   const ofBody = (inBody === 'whole' ? row.wholeCells().map(candidate) : inBody.map(read)).filter(mayShow);
-  return ofBody.find(isKey) ?? ofUrl[0] ?? maxTelling(ofBody);
+  return maxTelling(ofBody.filter(isKey)) ?? ofBody.find(isKey) ?? ofUrl[0] ?? maxTelling(ofBody);
 }
 
 /** How well a cell identifies its row. An email address is best, and a cell of rank `none` is never shown. */

@@ -23,6 +23,8 @@ export interface SourceRow {
   wholeBody(): string;
   /** The members of `wholeBody`, with the `text` that `cell` would give them. */
   wholeCells(): Array<readonly [column: string, text: string]>;
+  /** The same with the columns that the URL uses. */
+  allCells(): Array<readonly [column: string, text: string]>;
   /** The same row with another `--nulls` or `--merged-cells`, if that can change its cells. */
   otherReadings?(): SourceRow[];
 }
@@ -84,6 +86,7 @@ export function tableRows(
         return `{${inBody(number).map(({ start, at }) => start + JSON.stringify(cells[at]))}}`;
       },
       wholeCells: () => inBody(number).map(({ name, at }) => [name, cells[at]!]),
+      allCells: () => table.columns.flatMap((name, at) => (table.unsent?.has(name) ? [] : [[name, cells[at]!]])),
       otherReadings: () => otherReadings(row, chosen).map((other) => sourceRow(row, other)),
     };
   }
@@ -108,11 +111,13 @@ export function objectRows(file: JsonFile): RowSource {
             if (members === undefined) throw new RowProblem(`it ${objectProblem(text, line)}`);
             return members;
           };
+          const allCells = () => [...read()].map(([name, json]) => [name, cellTextOf(json)] as const);
           yield {
             number: line,
             cell: (placeholder) => memberCell(read(), placeholder),
             wholeBody: () => objectText(read()),
-            wholeCells: () => [...read()].map(([name, json]) => [name, cellTextOf(json)]),
+            wholeCells: allCells,
+            allCells,
           };
         }
       }

@@ -20,11 +20,21 @@ export interface FileOptions extends Omit<TableOptions, 'wanted'>, Reading {
   readonly strayRows?: CallOptions['strayRows'];
   readonly apostrophes?: CallOptions['apostrophes'];
   readonly header?: readonly string[] | undefined;
-  readonly keyColumn?: string | undefined;
+  readonly keyColumn?: CallOptions['keyColumn'];
   readonly mergeEqual?: CallOptions['mergeEqual'];
   readonly rows?: CallOptions['rows'];
   readonly decimal?: string | undefined;
   readonly dryRun?: true | undefined;
+}
+
+/** How `run` and `submit` compare the rows with earlier calls. */
+export interface RowFlags {
+  readonly orderingKey?: string | undefined;
+  readonly updates?: boolean | undefined;
+  readonly replace?: boolean | undefined;
+  readonly columns?: 'same' | 'new' | undefined;
+  readonly spelling?: 'new' | undefined;
+  readonly undone?: 'send' | 'keep' | undefined;
 }
 
 export type OpenOptions = FileOptions &
@@ -32,7 +42,7 @@ export type OpenOptions = FileOptions &
     CallOptions,
     'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
   > &
-  Pick<CallOptions, 'otherTemplates' | 'knownKeys' | 'watch'>;
+  Pick<CallOptions, 'orderingKey' | 'otherTemplates' | 'knownKeys' | 'watch'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 
@@ -42,24 +52,23 @@ const emptyHelp =
 export function fileOptions(command: Command): Command {
   return command
     .option('--body <json>', 'JSON template with {column}, or @file (default: the columns that the path does not use)')
-    .option(
-      '--header <header>',
-      "'Name: value', with {column} for a cell; repeatable",
-      (header, earlier: string[] = []) => [...earlier, header],
-    )
+    .option('--header <header>', "'Name: value', with {column} for a cell; repeatable", addValue)
     .addOption(new Option('--empty <value>', emptyHelp).choices(emptyModes))
     .addOption(new Option('--empty-query <what>', 'send a write whose query has empty cells').choices(['send']))
     .addOption(
       new Option(
         '--same-url <what>',
-        'the calls add values to one URL, such as notes: send each row, and replace no waiting call',
+        'the calls add values to one URL, such as notes: send each different row once, and replace no call',
       ).choices(['send']),
     )
     .addOption(
       new Option('--apostrophes <what>', "the ' before a formula in an output's cell").choices(['remove', 'keep']),
     )
-    .option('--key-column <column>', 'the column that identifies a row')
-    .option('--merge-equal', 'send one call for rows with the same POST, also in a later file')
+    .option('--key-column <column>', "the column with a row's id, which no later record may get; repeatable", addValue)
+    .option(
+      '--merge-equal',
+      'make the whole request the id of a POST: skip an equal row, also in a later file, and send an edited row again',
+    )
     .addOption(new Option('--decimal <mark>', 'decimal mark of {column:number}').choices(Object.keys(decimalMarks)))
     .option('--sheet <name>', 'sheet of a workbook, by name or number (default: the first)')
     .addOption(new Option('--rows <which>', 'whether to send rows that a filter hides').choices(['visible', 'all']))
@@ -77,10 +86,25 @@ export function fileOptions(command: Command): Command {
     .option('--dry-run', 'print the first requests, the number of calls and the expected time; send nothing');
 }
 
-export function columnsOption(): Option {
-  const description =
-    'a row differs from its earlier call only by added or removed columns, or by 12.5 for 12.50. same: do not send it again; new: send it as a new row';
-  return new Option('--columns <rows>', description).choices(['same', 'new']);
+const columnsHelp =
+  'a POST differs from an earlier one only by its id, by added or removed columns, or by 12.5 for 12.50. same: do not send it again; new: send it as a new row';
+const undoneHelp = "a later call has undone a row's POST or DELETE. send: repeat the row; keep: leave it unsent";
+
+export function rowOptions(command: Command): Command {
+  return command
+    .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
+    .option('--replace', 'a changed row cancels its call that still waits, or replaces its failed update')
+    .option(
+      '--ordering-key <record>',
+      "the record whose calls go in order, such as '{store}/products/{id}', or none (default: for updates at a service, the URL)",
+    )
+    .addOption(new Option('--columns <rows>', columnsHelp).choices(['same', 'new']))
+    .addOption(new Option('--spelling <rows>', 'POST the key 007 as new, although 7 was sent').choices(['new']))
+    .addOption(new Option('--undone <what>', undoneHelp).choices(['send', 'keep']));
+}
+
+function addValue(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value];
 }
 
 export function wholeNumber(text: string): number {

@@ -8,6 +8,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Running a table again:': [
     'key-column',
     'updates',
+    'replace',
+    'ordering-key',
     'columns',
     'spelling',
     'undone',

@@ -1,15 +1,11 @@
 /**
  * Compares a table with its earlier calls, before `sluice submit` uploads it. Suppose that three nightly files set a
  * price to 10, 8 and 10. A row's idempotency key comes from its request, so the third write would be dropped as a
- * duplicate of the first, and the API would keep 8. For PUT, PATCH and DELETE, `planSubmission` therefore gives such a
- * row a new key. POSTs keep their keys, but can raise an objection.
- *
- * Unlike `sluice run`, `submit` replaces no call, because it cannot tell an outdated write from one that adds. The
- * ordering key of the record, or a FIFO queue, keeps the retry of the 10 from landing after the 8.
+ * duplicate of the first, and the API would keep 8. An edited POST would get a new key, and create a second record.
+ * So `submit` plans its rows as `sluice run` does. It takes no verdicts and retries nothing.
  */
 
-import { notSentWords } from '../../../system/text-file/not-sent.ts';
-import { type Sentence, sentence } from '../../../system/text-file/sentence.ts';
+import type { Sentence } from '../../../system/text-file/sentence.ts';
 import { keyedItems } from '../../in-process/items.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
@@ -17,14 +13,13 @@ import { digestOfAll } from '../calls/digest.ts';
 import { pathPattern } from '../calls/path-pattern.ts';
 import { unlessForbidden } from '../expected-errors.ts';
 import { type Objection, ObjectionRows, withoutKnownStrays } from '../objections/objection.ts';
-import { hadNoEffect, type StoredCall } from '../submission/call-list.ts';
 import type { PlanOptions } from '../submission/compare-rows.ts';
-import { withKey } from '../submission/item-keys.ts';
-import { gatherCalls } from '../submission/known-calls.ts';
 import { planSubmission } from '../submission/plan-submission.ts';
+import { notSentNotes } from '../submission/plan-summary.ts';
 import { accountFilter } from '../submission/read-calls.ts';
-import { hasRows, type OwnKeys, type Submission, submissionKey } from '../submission/submission.ts';
+import { comparedMethod, hasRows, type OwnKeys, type Submission, submissionKey } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
+import type { RowFlags } from './open-calls.ts';
 import { replayPlan } from './replay-plan.ts';
 
 export interface SubmitPlan {
@@ -33,73 +28,33 @@ export interface SubmitPlan {
   readonly idempotencyKey: string | undefined;
   /** Without the objections to the file itself. */
   readonly objections: readonly Objection[];
-  readonly behindNotes?: readonly Sentence[];
+  /** About the rows that are not sent, or that wait behind an earlier call. */
+  readonly notes?: readonly Sentence[];
   /** false for a row that was submitted before. undefined: the rows were not compared. */
   readonly sends?: (index: number) => boolean;
 }
 
-type Options = Pick<PlanOptions, 'path' | 'name' | 'undone' | 'mergeEqual' | 'sameUrl' | 'key' | 'columns'> & {
-  readonly method?: string | undefined;
-  readonly keyColumn?: string | undefined;
-};
+type Options = Pick<PlanOptions, 'path' | 'name' | 'sameUrl' | 'key'> &
+  RowFlags & { readonly method?: string | undefined };
 
 const unreadable: Objection = {
   rows: [],
   count: 0,
   cause:
-    'The API key may not read the earlier calls, so a row whose value returns, as in 10, 8 and 10, would not be sent',
+    'The API key may not read the earlier calls, so an edited POST would be sent again, and an update whose value returns, as in 10, 8 and 10, would not be sent',
   remedy: 'Use a key that also has the scope read',
 };
 
 /** Stores nothing. */
 export async function planSubmit(submission: Submission, options: Options): Promise<SubmitPlan> {
   const { calls, defaults } = submission;
-  const { method = 'POST' } = options;
+  const { method = 'POST', updates } = options;
   const plain = unplanned(calls, defaults);
   if (!hasRows(calls) || method === 'GET') return plain;
-  const own: OwnKeys = { items: () => keyedItems(calls.items(), defaults), changed: 'none' };
-  if (method !== 'POST') {
-    const plan = await planWrites(submission, own, options).catch(unlessForbidden);
-    return plan ?? { ...plain, objections: [unreadable] };
-  }
-  // An API key without the scope `read` cannot look up the earlier POSTs, and gets no warning.
-  return (await planPosts(submission, own, options).catch(unlessForbidden)) ?? plain;
-}
-
-/**
- * Objects to POSTs that equal an earlier call, and so would be dropped as duplicates. It also objects to POSTs that a
- * spreadsheet has only saved in another form. If the user goes on, each of these is a duplicate of its earlier call.
- */
-async function planPosts(submission: Submission, own: OwnKeys, options: Options): Promise<SubmitPlan> {
-  const { calls, defaults } = submission;
-  const plain = unplanned(calls, defaults);
-  const seeksEqual = !options.mergeEqual && options.keyColumn === undefined;
-  // The user has confirmed the rows of this file when it got its batch.
-  if (!seeksEqual && (await hasBatch(submission, plain))) return { ...plain, sends: () => false };
-  if (!(await hasEarlierCalls(submission, options))) return plain;
-  const { callOf, rows, equalPosts } = await gatherCalls(submission, own, options);
-  const isReshaped = (call?: StoredCall) =>
-    call?.match === 'reshaped' && !hadNoEffect(call) && options.columns !== 'new';
-  const isDuplicate = (call: StoredCall) => isReshaped(call) || (call.hasOwnKey === true && !call.isKeyForgotten);
-  const objections = seeksEqual ? equalPosts.objections(calls, callOf, isDuplicate, 'use "sluice run --again"') : [];
-  const reshaped = new ObjectionRows();
-  for (const [index, first] of rows.first.entries()) if (isReshaped(callOf(first))) reshaped.add(calls.numberOf(index));
-  const sends = (index: number) => !callOf(rows.first[index]!)?.hasOwnKey;
-  if (reshaped.count === 0) return { ...plain, objections, sends };
-  const cause = sentence`not sent, because ${notSentWords.reshaped.cause}`;
-  const remedy = 'If these are the same rows, keep --columns same in the command. If they are new, add --columns new';
-  if (options.columns === undefined) objections.push(...reshaped.objections({ cause, remedy, skipsRows: true }));
-  async function* lines() {
-    for await (const { index, text } of own.items()) {
-      const call = callOf(rows.first[index]!);
-      yield isReshaped(call) ? withKey(text, call!.name!.key, { duplicate_of: call!.name!.jobId }) : text;
-    }
-  }
-  return { lines, idempotencyKey: submissionKey({ sha256: await digestOfAll(lines()) }, defaults), objections, sends };
-}
-
-async function hasBatch({ client, signal }: Submission, { idempotencyKey }: SubmitPlan): Promise<boolean> {
-  return (await client.submitLines([], { idempotencyKey: idempotencyKey! }).findBatch({ signal })) !== undefined;
+  const plan = await planWrites(submission, options).catch(unlessForbidden);
+  // If a POST's id is its whole request, the service alone recognises it.
+  const isOwnId = comparedMethod(method, updates) === 'POST' && calls.keyCells === undefined;
+  return plan ?? (isOwnId ? plain : { ...plain, objections: [unreadable] });
 }
 
 /** If no row has gone to the table's path, the comparison and its pass over the file can be skipped. */
@@ -113,20 +68,17 @@ export function unplanned(input: Calls | ItemPipe, defaults: Submission['default
   return { lines: input.lines, idempotencyKey: submissionKey(input, defaults), objections: [] };
 }
 
-async function planWrites(submission: Submission, own: OwnKeys, options: Options): Promise<SubmitPlan> {
-  const { path, name, undone, sameUrl, key } = options;
+async function planWrites(submission: Submission, options: Options): Promise<SubmitPlan> {
+  const { path, undone, sameUrl, key, updates, replace, columns, spelling } = options;
   if (!(await hasEarlierCalls(submission, options))) return unplanned(submission.calls, submission.defaults);
   // The command has already shown the file's objections, and has kept back each DELETE whose query is empty
-  // (`lostFilters`). The plan must not do either again.
-  const { lostFilters: _withheld, ...calls } = { ...submission.calls, objections: [] };
-  const plan = await planSubmission({ ...submission, calls }, own, {
-    path,
-    name,
-    undone,
-    sameUrl,
-    key,
-    isSubmit: true,
-  });
+  // (`lostFilters`). The plan must not do either again. The states that an output shows are only for `run`.
+  const { lostFilters: _withheld, shownState: _shown, result, ...calls } = { ...submission.calls, objections: [] };
+  const own: OwnKeys = { items: () => keyedItems(calls.items(), submission.defaults), changed: 'none' };
+  const name = result ? undefined : options.name;
+  const given = { path, name, undone, sameUrl, key, updates, replace, columns, spelling, isSubmit: true };
+  const planned = await planSubmission({ ...submission, calls }, own, given);
+  const plan = { ...planned, notes: [...notSentNotes(planned.summary), ...planned.behindNotes] };
   if (key !== undefined) return { ...plan, ...(await replayPlan(submission, own, plan, key)), idempotencyKey: key };
   // A key from the lines could replay a refusal whose cause has passed.
   if (plan.idempotencyKey !== undefined || plan.dependsOnStates) return plan;
@@ -136,20 +88,7 @@ async function planWrites(submission: Submission, own: OwnKeys, options: Options
 /** The objections to the file itself, with those that only `submit` has. */
 export function objectionsToFile(calls: Calls, { sends }: SubmitPlan): Objection[] {
   const objections = sends ? withoutKnownStrays(calls.objections, sends) : calls.objections;
-  const isPost = (calls.options?.method ?? 'POST') === 'POST';
-  return [...(isPost ? objections.map(warnOfSecondPost) : objections), ...repeatedPosts(calls)];
-}
-
-/**
- * `--nulls` and `--merged-cells` change the body of a row, and so its key. `submit` cannot tell that such a row was
- * sent before, so the advice to add one of them gets a warning.
- */
-function warnOfSecondPost(objection: Objection): Objection {
-  if (objection.option?.name !== 'nulls' && objection.option?.name !== 'mergedCells') return objection;
-  return {
-    ...objection,
-    remedy: sentence`${objection.remedy}. If these rows were submitted without that option, it POSTs them again`,
-  };
+  return [...objections, ...repeatedPosts(calls)];
 }
 
 /**
@@ -162,7 +101,7 @@ function repeatedPosts({ result, shownState, total, numberOf }: Calls): Objectio
     if (['succeeded', 'held'].includes(shownState?.(index) ?? '')) rows.add(numberOf(index));
   }
   return rows.objections({
-    cause: 'shown as succeeded or held, but submit repeats a POST that was edited or that the service does not know',
+    cause: 'shown as succeeded or held, but submit repeats a POST that the service does not know',
     remedy: 'Use sluice run for a result, or delete these rows',
   });
 }

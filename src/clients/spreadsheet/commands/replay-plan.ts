@@ -39,8 +39,8 @@ export async function replayPlan(
 /** The line from which the service has made the stored item. */
 function storedLine(item: KeyedItem, stored: BatchItem, plan: FilePlan): string {
   const planned = plan.lineOf(item);
-  const line = needsRebuild(stored, planned) ? rebuildLine(item, stored) : planned;
-  const isUnordered = stored.job_id !== null && plan.unorderedJobs.get(hashOf(stored.job_id)) !== undefined;
+  const line = needsRebuild(stored, planned) ? rebuildLine(item, stored, plan) : planned;
+  const isUnordered = stored.job_id !== null && plan.known.unorderedJobs.get(hashOf(stored.job_id)) !== undefined;
   return isUnordered ? withoutOrder(line) : line;
 }
 
@@ -53,8 +53,10 @@ function needsRebuild({ idempotency_key: key, verdict }: BatchItem, planned: str
 }
 
 /** The row under its stored key, with the reference that such a key had in the plan (`lineOf` in plan-submission.ts). */
-function rebuildLine(row: KeyedItem, stored: BatchItem): string {
+function rebuildLine(row: KeyedItem, stored: BatchItem, { known }: FilePlan): string {
   const key = stored.idempotency_key!;
+  const replaces = stored.verdict === 'accepted' ? known.replacedKeys.get(stored.job_id!) : undefined;
+  if (replaces !== undefined) return withKey(row.text, key, { replaces });
   if (key === row.key) return row.text;
   const wasKeptBack = plannedEntry(key) !== undefined;
   const isKeyOfOtherRequest = withoutSuffixes(key) !== row.key;

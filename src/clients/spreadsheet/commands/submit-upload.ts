@@ -74,7 +74,7 @@ export class SubmitUpload {
       // After Ctrl-C, the service may not have responded with the batch's id yet, so look the batch up by its key.
       if (signal.aborted) await this.submission.findBatch();
     }
-    for (const note of plan.behindNotes ?? []) view.say(textOf(note));
+    for (const note of plan.notes ?? []) view.say(textOf(note));
   }
 
   countWords(): string {

@@ -4,7 +4,7 @@
  * file, so the same command continues the same batch after an interruption.
  */
 
-import { Command, Option } from 'commander';
+import { Command } from 'commander';
 import { print } from '../../../system/terminal.ts';
 import { followBatch } from '../../commands/follow-batch.ts';
 import { openProgressView } from '../../commands/progress-view.ts';
@@ -25,10 +25,10 @@ import { withholdLostFilters } from '../objections/lost-filters.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import type { Submission } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
-import { columnsOption, type FileOptions, fileOptions, openCallsOrPipe } from './open-calls.ts';
+import { type FileOptions, fileOptions, openCallsOrPipe, type RowFlags, rowOptions } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';
 import { objectionsToFile, planSubmit, unplanned } from './plan-submit.ts';
-import { confirmObjections, renewKeys } from './run/objections.ts';
+import { confirmObjections } from './run/objections.ts';
 import { batchName, defaultsOf, type LineOptions, lineOptions } from './submission-options.ts';
 import { reportFailure, reportResult } from './submit-report.ts';
 import { SubmitUpload } from './submit-upload.ts';
@@ -40,7 +40,8 @@ batch lines of OpenAI and Anthropic work too.
 
 A table (CSV or xlsx), or a file of other JSON objects, makes one call for each row. {column} stands for a cell:
   sluice submit customers.csv --upstream crm --method PATCH --path '/customers/{id}' --body '{"credit": "{credit:number}"}'
-All rows are checked before any is sent. Writes are compared with the earlier calls, which needs the scope read.
+All rows are checked before any is sent, and a POST needs an id in --key-column. Writes are compared with the earlier calls, which
+needs the scope read.
 
 If the connection breaks, the command reconnects a few times. After that, or after Ctrl-C, run the same command again. It continues
 where it has stopped, and submits nothing twice. For a pipe, set --key and pipe the same lines again.
@@ -63,21 +64,15 @@ Exit codes:
   ${exitCodes.interrupted}  interrupted; the batch is incomplete until you run the same command again
 ${clientHelp}`;
 
-interface SubmitOptions extends LineOptions, FileOptions, ServiceOptions {
+interface SubmitOptions extends LineOptions, FileOptions, RowFlags, ServiceOptions {
   readonly wait?: true;
   readonly json?: true;
   readonly yes?: true;
-  readonly undone?: 'send' | 'keep';
-  readonly columns?: 'same' | 'new';
 }
-
-const undoneHelp = "a later POST has undone a row's DELETE. send: repeat the row; keep: leave it unsent";
 
 export function submitCommand(): Command {
   const command = clientCommand(
-    fileOptions(lineOptions(new Command('submit').argument('<file>', 'the file; - for stdin')))
-      .addOption(new Option('--undone <what>', undoneHelp).choices(['send', 'keep']))
-      .addOption(columnsOption())
+    rowOptions(fileOptions(lineOptions(new Command('submit').argument('<file>', 'the file; - for stdin'))))
       .option('--yes', 'go on despite an objection, without a question')
       .option('--wait', 'follow the batch to its end')
       .option('--json', 'write the result as JSON to stdout'),
@@ -123,13 +118,10 @@ async function checkFile(
 ) {
   // A dry run also works without a service.
   const client = options.dryRun ? undefined : read.client;
-  const calls = withholdLostFilters(await prepareCalls({ ...read, client }, { name }));
+  const calls = withholdLostFilters(await prepareCalls({ ...read, client }, { name, updates: options.updates }));
   const plan = client ? await planSubmit({ ...read, calls }, { ...options, name }) : unplanned(calls, read.defaults);
   const objections = [...objectionsToFile(calls, plan), ...plan.objections];
-  await confirmObjections(objections, options, say, read.signal).catch(async (error: unknown) => {
-    await renewKeys(objections, read);
-    throw error;
-  });
+  await confirmObjections(objections, options, say, read.signal);
   return { input: calls, plan };
 }
 

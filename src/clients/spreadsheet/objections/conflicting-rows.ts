@@ -8,6 +8,7 @@ import { option, sentence } from '../../../system/text-file/sentence.ts';
 import type { CallOptions, RowItem } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
 import type { RowItems } from '../calls/row-items.ts';
+import { type Placeholder, placeholdersOf } from '../calls/template.ts';
 import { membersByPath } from '../submission/body-members.ts';
 import { comparedMethod } from '../submission/submission.ts';
 import { type Objection, ObjectionRows } from './objection.ts';
@@ -18,17 +19,21 @@ export class ConflictingRows {
    * single record, or the user has said with `--same-url send` that the calls only add values.
    */
   readonly #method: string | undefined;
+  /** The cells of `--ordering-key` tell the records of one URL apart. */
+  readonly #inRecord: readonly Placeholder[];
   readonly #targets = new FirstIndexes();
   readonly #sharedTargets = new FirstIndexes();
 
-  constructor({ method, inUrl }: RowItems, { updates, keyColumn, sameUrl, path = '' }: CallOptions) {
+  constructor({ method, inUrl, keyColumns, record = [] }: RowItems, { updates, sameUrl, path = '' }: CallOptions) {
+    this.#inRecord = placeholdersOf(record);
     // In `POST /lists/{list}/members`, the URL names a collection, and the key column names the record.
-    const isCollection = method === 'POST' && keyColumn !== undefined && /^[^?]*\/[^/{?]+\/?(\?|$)/.test(path);
+    const isCollection = method === 'POST' && keyColumns.length > 0 && /^[^?]*\/[^/{?]+\/?(\?|$)/.test(path);
     this.#method = inUrl.length > 0 && !isCollection && !sameUrl ? comparedMethod(method, updates) : undefined;
   }
 
-  look({ target }: RowItem): void {
+  look(item: RowItem): void {
     if (this.#method !== 'PUT' && this.#method !== 'PATCH') return;
+    const target = this.#targetOf(item);
     if (this.#targets.add(target, 0) !== undefined) this.#sharedTargets.add(target, 0);
   }
 
@@ -36,7 +41,8 @@ export class ConflictingRows {
   async objections(items: AsyncIterable<readonly [number, RowItem]>): Promise<Objection[]> {
     if (this.#sharedTargets.size === 0) return [];
     const [members, values, numbers] = [new FirstIndexes(), new FirstIndexes(), new Set<number>()];
-    for await (const [number, { target, text }] of items) {
+    for await (const [number, item] of items) {
+      const [target, { text }] = [this.#targetOf(item), item];
       if (this.#sharedTargets.get(target) === undefined) continue;
       for (const [name, value] of membersByPath(JSON.parse(text).body, this.#method === 'PUT' ? 0 : Infinity)) {
         // `add` returns the first row that had the same text. Two rows conflict if the first row to write this member
@@ -54,5 +60,9 @@ export class ConflictingRows {
       option: { name: 'sameUrl', values: ['send'] },
       isConflict: true,
     });
+  }
+
+  #targetOf({ target, parts }: RowItem): string {
+    return this.#inRecord.length === 0 ? target : target + JSON.stringify(this.#inRecord.map(parts.values.text));
   }
 }

@@ -26,8 +26,6 @@ export interface Objection {
   readonly isWithheld?: true;
   /** If the user goes on, its rows count as sent, and make no call. */
   readonly skipsRows?: true;
-  /** An item that makes no call, but keeps the service from forgetting the rows if the objection stops the command. */
-  readonly renewal?: { readonly idempotency_key: string; readonly duplicate_of: string; readonly path: string };
   /** Its rows write different values to one record. That depends on which columns are sent. */
   readonly isConflict?: true;
   /** Its rows look like no records. A row that was sent before is one. */

@@ -17,7 +17,7 @@ import { emptyFilter } from './lost-filters.ts';
 import { cellWords, RowChecks } from './row-checks.ts';
 
 export function requestChecks(maker: RowItems, options: CallOptions, isTable: boolean): RowChecks<RowItem> {
-  const { method, ids, inUrl, keyColumn, filter } = maker;
+  const { method, ids, inUrl, keyColumns, filter } = maker;
   // Makes a check that names the first of these cells to pass the test. It skips a row whose record `sluice sync`
   // already has (`knownKeys`), because the spelling of that key must stay.
   const cellIn = (all: readonly Placeholder[], test: (text: string, at: Placeholder) => boolean) => (item: RowItem) => {
@@ -48,12 +48,12 @@ export function requestChecks(maker: RowItems, options: CallOptions, isTable: bo
       remedy: 'Correct the cell. If the .0 is meant, as in a version, write its placeholder like {version:path}',
     },
     {
-      find: cellIn(keyColumn ? [keyColumn, ...inUrl] : inUrl, hasHiddenCharacter),
+      find: cellIn([...keyColumns, ...inUrl], hasHiddenCharacter),
       cause: 'a key or a part of the URL has an invisible character',
       remedy: 'Type the cell anew, without that character',
     },
     {
-      isOff: keyColumn !== undefined || comparedMethod(method, options.updates) !== 'POST',
+      isOff: keyColumns.length > 0 || comparedMethod(method, options.updates) !== 'POST',
       // The regular expression is a quick first test: an invisible character, or a JSON escape that may be one.
       find: (item) => /[\p{DI}\p{Cc}]|\\[ub]/u.test(item.text) && findCell(item, maker, outsideUrl, hasHiddenCharacter),
       cause: 'a POST counts as new if any character differs, and a cell has an invisible one',

@@ -5,6 +5,7 @@
  * which may be the only record that the row's POST has succeeded.
  */
 import type { CallTable } from '../calls/call-table.ts';
+import type { CallOptions } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
 import { columnKey, type Row, type Table } from '../table/table.ts';
 
@@ -12,9 +13,9 @@ import { columnKey, type Row, type Table } from '../table/table.ts';
 export async function findRecurringRows(
   result: Table,
   table: CallTable,
-  keyColumn: string | undefined,
+  keyColumn: CallOptions['keyColumn'],
 ): Promise<Set<number>> {
-  const names = keyColumn === undefined ? table.columns.filter((name) => !table.unsent?.has(name)) : [keyColumn];
+  const names = keyColumn === undefined ? table.columns.filter((name) => !table.unsent?.has(name)) : [keyColumn].flat();
   const compared = names.filter((name) => positionIn(result, name) !== -1);
   const recurring = new Set<number>();
   if (compared.length === 0) return recurring;

@@ -7,7 +7,7 @@
  */
 import type { ListedCall } from '../../library/index.ts';
 import { TextList, withRoomFor } from '../calls/packed-lists.ts';
-import { type KnownCall, mayHaveActed } from './decide-row.ts';
+import type { KnownCall } from './decide-row.ts';
 
 const states = ['waiting', 'running', 'held', 'succeeded', 'failed'] as const;
 const matches = ['same', 'edited', 'reshaped', 'rekeyed'] as const;
@@ -22,7 +22,6 @@ const flags = [
   'isOvertaken',
   'isCancelled',
   'isOrdered',
-  'isOfOtherTable',
   'hasOrderingKey',
   'isDeleted',
   // The call has the row's present idempotency key, apart from a suffix such as `~again-2`.
@@ -31,6 +30,7 @@ const flags = [
   'isKeyForgotten',
   'hasHeaders',
   'hasOtherHeaders',
+  'hasUnknownHeaders',
   // Several rows fit this call, and another of them already replaces it.
   'isTaken',
 ] as const;
@@ -71,11 +71,6 @@ export function storedCall(listed: ListedCall, repeat = 0, isSubmit = false): St
     isKeyForgotten: listed.key_state === 'forgotten',
     hasHeaders: listed.has_headers,
   };
-}
-
-/** The call has ended, and has changed nothing at the API. */
-export function hadNoEffect(call: StoredCall): boolean {
-  return call.state === 'failed' && !mayHaveActed(call) && !call.retryPolls;
 }
 
 export function stateOf(state: ListedCall['state'], reason: string | null): StoredCall['state'] {

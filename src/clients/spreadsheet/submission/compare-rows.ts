@@ -20,8 +20,7 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
   readonly undone?: GuardOptions['undone'];
   readonly retry?: boolean | undefined;
-  /** Whether a POST that equals an earlier one is the same row. */
-  readonly mergeEqual?: boolean | undefined;
+  readonly replace?: boolean | undefined;
   readonly spelling?: GuardOptions['spelling'];
   /** Whether the notes name the cells that changed. */
   readonly dryRun?: boolean | undefined;
@@ -74,7 +73,7 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
     : new Set<number>();
   const isInOrder =
     known.overwrites.hasUnorderedCalls && (await isFifo(client!, submission.defaults, submission.signal));
-  const wantedAt = decider(calls, known, undone, { ...options, isFifo: isInOrder });
+  const wantedAt = unlessBlocked(decider(calls, known, undone, { ...options, isFifo: isInOrder }), known);
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known.rows.first, options.first);
   const listedToRetry = numbersIn(options.retryHeld);
   return { submission, own, options: given, known, listObjections, listedToRetry, undone, wantedAt, rowAt };
@@ -91,7 +90,7 @@ function decider(
   options: PlanOptions & Pick<GuardOptions, 'isFifo'>,
 ): (index: number) => PlannedRow {
   const { count, first: firstEqual, comparedAs: method } = known.rows;
-  const { retry, columns, spelling, isSubmit, sameUrl, retryHeld, heldDone, unfinishedAgain } = options;
+  const { retry, replace, columns, spelling, isSubmit, sameUrl, retryHeld, heldDone, unfinishedAgain } = options;
   // The input can be the output of an earlier run, with a `state` column. `shown` has that state as an index into
   // `shownStates`. Among equal rows, the highest index wins.
   const shown = new Uint8Array(count);
@@ -118,8 +117,8 @@ function decider(
         call,
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
-        sharesRecord: !known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1,
-        hasOrderingKey: known.rows.orders[index] !== 0,
+        keepsFailure:
+          !sameUrl && (method === 'POST' || (!known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1)),
         isUndone: undone.has(index),
         ...known.overwrites.openCallsOf(index, call),
         isRespelled: known.respelled.has(index),
@@ -131,8 +130,8 @@ function decider(
         retry,
         columns,
         spelling,
+        replace,
         isSubmit,
-        sameUrl,
         isFifo: options.isFifo,
         isLocal: options.isLocal,
         held: listed.get(index) ?? otherHeld,
@@ -140,6 +139,28 @@ function decider(
     );
     const isNew = decision.action === 'send' || decision.action === 'replace';
     return { call, decision, repeat: isNew ? lastRepeat + 1 : call?.hasOwnKey ? call.repeat : 0 };
+  };
+}
+
+/**
+ * A run without a service sends only its own calls. So a row would wait for ever behind another file's unfinished call
+ * with its ordering key, unless this run ends that call.
+ */
+function unlessBlocked(rowAt: (index: number) => PlannedRow, { rows, otherOpenCalls }: KnownCalls): typeof rowAt {
+  if (otherOpenCalls.size === 0) return rowAt;
+  const left = new Map(otherOpenCalls);
+  for (const [index, order] of rows.orders.entries()) {
+    if (rows.first[index] !== index || !left.has(order)) continue;
+    const { call, decision } = rowAt(index);
+    const isOpen = call?.isOrdered && !call.hasOwnKey && call.state !== 'succeeded' && call.state !== 'failed';
+    const isTakenOver = 'call' in decision || decision.action === 'replace' || decision.recordsDone;
+    if (isOpen && isTakenOver) left.set(order, left.get(order)! - 1);
+  }
+  return (index) => {
+    const row = rowAt(index);
+    if (!isSent(row.decision) || (left.get(rows.orders[index]!) ?? 0) <= 0) return row;
+    const why = row.decision.action === 'send' && row.call?.state === 'waiting' ? 'waiting' : 'behind';
+    return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why } };
   };
 }
 

@@ -1,9 +1,9 @@
 /**
  * Decides what a run does with one row of a file, from the row's earlier call. Yesterday the row `7,gold` made a call.
  * - The row is unchanged, and the call has succeeded: send nothing, and use that answer.
- * - The row is now `7,silver`, and the call has failed: send the new request in its place.
- * - The row is now `7,silver`, and the call has succeeded: send a PUT. Only report a POST, which would create a second
- *   record. If a POST may have taken effect, only an option of the user sends its row again.
+ * - The row is now `7,silver`, and is an update: send it. Only `--replace` gives the earlier call up.
+ * - The row is now `7,silver`, and is a POST: send it in place of a call that has ended without an effect. Otherwise
+ *   report it, because it could create a second record.
  */
 import type { NotSent } from '../../../system/text-file/not-sent.ts';
 
@@ -13,7 +13,7 @@ export interface KnownCall {
   readonly state: 'waiting' | 'running' | 'held' | 'succeeded' | 'failed';
   /**
    * How the row differs from the call. `same`: not at all. `edited`: in a cell. `reshaped`: only by columns that the
-   * table has gained or lost. `rekeyed`: only by the choice of `--key-column`, the column that identifies a row.
+   * table has gained or lost. `rekeyed`: only by its id, so it may be the same payment or the next one.
    */
   readonly match: 'same' | 'edited' | 'reshaped' | 'rekeyed';
   /** It has the row's cell in `--key-column`, so it is surely this row's call. */
@@ -26,13 +26,15 @@ export interface KnownCall {
   readonly isOverwritten?: boolean;
   /** This update has a member that the row lacks, so a replacement would drop a write. */
   readonly writesMore?: boolean;
-  /** A table with another name has made this update. */
-  readonly isOfOtherTable?: boolean;
+  /** Its headers differ from the row's, so it may be for another store. */
+  readonly hasOtherHeaders?: boolean;
+  /** The service has not said whether they do. */
+  readonly hasUnknownHeaders?: boolean;
   /** It has the row's ordering key, so a new call waits for it. */
   readonly isOrdered?: boolean;
   /** A later call to its record may have taken effect, so the service neither retries nor replaces this one. */
   readonly isOvertaken?: boolean;
-  /** Its job cannot be sent for the row: the job is deleted, or has other headers or another idempotency key. */
+  /** Its job cannot be retried for the row: the job is deleted, or has other headers or another idempotency key. */
   readonly isOutdated?: boolean;
   /** It was never sent. It is held because the call that it replaced may have taken effect. */
   readonly isHeldForEarlier?: boolean;
@@ -48,11 +50,11 @@ export interface RowFacts {
   readonly call?: KnownCall | undefined;
   /** Its call has succeeded, but a later call has probably undone that, as a DELETE undoes a POST. */
   readonly isUndone?: boolean;
-  /** Another row of the file writes to its record. */
-  readonly sharesRecord?: boolean;
+  /** Its failure must not be sent anew unasked: it is a create, or another row of the file writes to its record. */
+  readonly keepsFailure?: boolean;
   /** A call that writes the row's members was submitted after `call`, and has not ended. */
   readonly hasNewerCall?: boolean;
-  /** An open call writes the row's members, and lacks its ordering key. `own`: only `call` is such a call. */
+  /** A call that can still be sent writes the row's members, and lacks its ordering key. `own`: only `call` is such a call. */
   readonly unorderedCall?: 'own' | 'other' | undefined;
 }
 
@@ -64,9 +66,11 @@ export interface RowOptions {
   readonly retry?: boolean | undefined;
   /** The verdict on a call in doubt. `retry`: it had no effect (`--retry-held`). `done`: it had (`--held-done`). */
   readonly held?: 'retry' | 'done' | undefined;
-  /** `--columns`: whether a reshaped row is the same row as before, or a new one. */
+  /** `--replace`: a changed row cancels its waiting call, or replaces its failed update. */
+  readonly replace?: boolean | undefined;
+  /** `--columns`: whether a reshaped or rekeyed row is the same row as before, or a new one. */
   readonly columns?: 'same' | 'new' | undefined;
-  /** Set by `sluice submit`, which takes no verdict, and compares only PUTs, PATCHes and DELETEs. */
+  /** Set by `sluice submit`, which takes no verdict. So an update follows its held call, instead of asking for one. */
   readonly isSubmit?: boolean | undefined;
 }
 
@@ -90,50 +94,58 @@ export type Decision = Action & { readonly kind: Kind; readonly objectsToSpellin
 
 export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
-  const isDeclaredNew = call?.match === 'reshaped' && options.columns === 'new' && !call.hasKeyCell;
-  if (call === undefined || isDeclaredNew) return { kind: 'new', action: 'send' };
+  if (call === undefined) return { kind: 'new', action: 'send' };
+  // Such a call only looks like the row's. So it neither answers the row nor gives way to it, unless the user says so.
+  if (isAlike(call) && options.columns !== 'same') {
+    const isNew = options.columns === 'new' || options.again || hadNoEffect(call);
+    return isNew ? { kind: 'new', action: 'send' } : { kind: 'changed', action: 'report', why: whyNoPost(call) };
+  }
   const kind = !row.hasNewerCall && !isStranded(row, call) && isUnchanged(call, options) ? 'unchanged' : 'changed';
-  if (options.again) return { kind, ...decideAgain(call, kind) };
+  if (options.again) return { kind, ...decideAgain(row, call, kind, options) };
   return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
+}
+
+function isAlike({ match, hasKeyCell }: KnownCall): boolean {
+  return match === 'rekeyed' || (match === 'reshaped' && !hasKeyCell);
 }
 
 /**
  * No retry can send a failed row that another file has overtaken, so it needs a new call. A call that may have taken
  * effect first needs a verdict.
  */
-function isStranded({ sharesRecord }: RowFacts, call: KnownCall): boolean {
+function isStranded({ keepsFailure }: RowFacts, call: KnownCall): boolean {
   const isGivenUp = call.isDismissed || call.isCancelled;
-  return call.isOvertaken === true && !sharesRecord && !isGivenUp && !call.isOutcomeUnknown && !call.retryPolls;
+  return call.isOvertaken === true && !keepsFailure && !isGivenUp && !call.isOutcomeUnknown && !call.retryPolls;
 }
 
-function isUnchanged(call: KnownCall, { columns, isSubmit }: RowOptions): boolean {
+function isUnchanged(call: KnownCall, { columns, replace }: RowOptions): boolean {
   // An overwritten row must be written anew, unless its call is still on its way.
-  const isOnItsWay = call.state === 'running' || (isSubmit && call.state === 'waiting');
-  if (call.isOverwritten && !isOnItsWay) return false;
-  // If the call had no effect, a reshaped row counts as changed, so that its present columns are sent.
-  if (call.match === 'reshaped') return columns === 'same' && mayHaveActed(call);
-  return call.match === 'same';
+  if (call.isOverwritten && call.state !== 'running' && call.state !== 'waiting') return false;
+  if (call.match === 'same' || call.match === 'edited') return call.match === 'same';
+  // If the call can make way without an effect, the row counts as changed, so that its present columns are sent.
+  return columns === 'same' && (mayHaveActed(call) || (call.state === 'waiting' && !replace));
 }
 
 /** `--again` sends every row, but does not double a call that is still waiting or running. */
-function decideAgain(call: KnownCall, kind: Kind): Action {
+function decideAgain(row: RowFacts, call: KnownCall, kind: Kind, options: RowOptions): Action {
   // A new call would wait behind the held one.
-  if (call.isOrdered && call.state === 'held') return { action: 'replace' };
-  if (kind === 'changed') return { action: call.state === 'waiting' || !mayHaveActed(call) ? 'replace' : 'send' };
-  if (call.state === 'waiting') return canReuseJob(call) ? { action: 'continue', call } : { action: 'replace' };
-  return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
+  if (call.isOrdered && call.state === 'held' && call.match === 'same') return { action: 'replace' };
+  if (kind === 'unchanged' && call.state === 'waiting') return decideUnchanged(row, call, options);
+  if (kind === 'unchanged') return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
+  return call.state === 'waiting' || hadNoEffect(call) ? decideChanged(row, call, options) : { action: 'send' };
 }
-
-const canReuseJob = (call: KnownCall): boolean => call.match === 'same' && !call.isOutdated && !call.isOvertaken;
 
 function decideUnchanged(row: RowFacts, call: KnownCall, options: RowOptions): Action {
   if (row.isUndone && options.undone === 'send') return { action: 'send' };
   if (!needsSending(row, call, options)) {
     return { action: 'answer', call, recordsDone: call.state === 'held' && options.held === 'done' };
   }
-  if (canReuseJob(call)) return { action: call.state === 'waiting' ? 'continue' : 'retry', call };
-  // The row needs a new job, just as a changed row does.
-  return decideChanged(row, call, options);
+  if (call.state === 'waiting') {
+    return call.hasOtherHeaders ? decideChanged(row, call, options) : { action: 'continue', call };
+  }
+  if (call.match === 'same' && !call.isOutdated && !call.isOvertaken) return { action: 'retry', call };
+  // The retry needs a new job, in place of the old one.
+  return decideChanged(row, call, { ...options, replace: true });
 }
 
 function needsSending({ method }: RowFacts, call: KnownCall, { retry = false, held }: RowOptions): boolean {
@@ -145,30 +157,33 @@ function needsSending({ method }: RowFacts, call: KnownCall, { retry = false, he
 }
 
 /** The row needs a new job. Whether it gets one depends on what the earlier call has done at the API. */
-function decideChanged({ method }: RowFacts, call: KnownCall, { isSubmit, held }: RowOptions): Action {
-  const { state, match } = call;
-  // The new call can wait behind the earlier one. `submit` replaces nothing, and no command can replace a running call.
-  if (isSubmit || (call.isOrdered && state === 'running')) return { action: 'send' };
-  if (state === 'succeeded') return sendUnlessPost(method, call);
-  if (state === 'running') return { action: 'report', why: match === 'rekeyed' ? 'rekeyed' : 'running' };
-  if (!needsVerdict(method, call) || held === 'retry') return { action: 'replace' };
+function decideChanged({ method }: RowFacts, call: KnownCall, { isSubmit, held, replace }: RowOptions): Action {
+  const { state } = call;
+  // An update can follow the earlier call, but a POST would create a second record.
+  const follow = (why: NotSent): Action => (method === 'POST' ? { action: 'report', why } : { action: 'send' });
+  if (state === 'succeeded') return follow(whyNoPost(call));
+  if (state === 'running') return follow('running');
+  if (!isInDoubt(call))
+    return replace || (method === 'POST' && state === 'failed') ? { action: 'replace' } : follow('waiting');
+  if (held === 'retry') return { action: 'replace' };
   // A failed job has ended, so the run records the verdict only for a held or waiting one.
-  if (held === 'done') return { ...sendUnlessPost(method, call), recordsDone: state !== 'failed' };
-  return { action: 'report', why: match === 'rekeyed' ? 'rekeyed' : 'held' };
+  if (held === 'done') return { ...follow(whyNoPost(call)), recordsDone: state !== 'failed' };
+  const needsVerdict = !isSubmit && (state === 'held' || call.match === 'same');
+  return needsVerdict ? { action: 'report', why: 'held' } : follow('held');
 }
 
-/** The earlier call has taken effect. An update can follow it, but a POST would create a second record. */
-function sendUnlessPost(method: string, { match }: KnownCall): Action {
-  if (method !== 'POST') return { action: 'send' };
-  return { action: 'report', why: match === 'reshaped' || match === 'rekeyed' ? match : 'edited' };
+function whyNoPost({ match }: KnownCall): NotSent {
+  return match === 'reshaped' || match === 'rekeyed' ? match : 'edited';
 }
 
 /** Whether the user must say what the call has done, before a new job may take its place. */
-function needsVerdict(method: string, { state, waitsAtConflict, isOutcomeUnknown = false }: KnownCall): boolean {
-  if (state === 'held' || waitsAtConflict) return true;
-  // The service would repeat a waiting update anyway, so its unknown outcome does not matter.
-  const isWaitingUpdate = state === 'waiting' && method !== 'POST';
-  return isOutcomeUnknown && !isWaitingUpdate;
+export function isInDoubt({ state, waitsAtConflict, isOutcomeUnknown }: KnownCall): boolean {
+  return state === 'held' || waitsAtConflict === true || isOutcomeUnknown === true;
+}
+
+/** The call has ended, and has changed nothing at the API. */
+export function hadNoEffect(call: KnownCall): boolean {
+  return call.state === 'failed' && !mayHaveActed(call) && !call.retryPolls;
 }
 
 export function mayHaveActed({ state, isOutcomeUnknown = false }: Pick<KnownCall, 'state' | 'isOutcomeUnknown'>) {

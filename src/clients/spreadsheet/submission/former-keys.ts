@@ -45,7 +45,7 @@ async function* keysOf(
 }
 
 /** The rows that have an item, each with its index. */
-export async function* indexedRows<T extends { readonly number: number }>(
+async function* indexedRows<T extends { readonly number: number }>(
   calls: Calls,
   rows: AsyncIterable<T>,
 ): AsyncGenerator<readonly [index: number, row: T]> {

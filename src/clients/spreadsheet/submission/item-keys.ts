@@ -71,11 +71,7 @@ export function rowKeyOf(key: string): RowKey | undefined {
   const [, cell, digest, repeat = 0] = /^row-(?:([\da-f]{32})#)?([\da-f]{32})(?:~again-(\d{1,9}))?$/.exec(key) ?? [];
   if (digest === undefined) return undefined;
   const [keyCell, request] = [cell === undefined ? 0 : hashOfDigest(cell), hashOfDigest(digest)];
-  return { keyCell, request, hash: hashOfRowKey(keyCell, request), repeat: Number(repeat) };
-}
-
-export function hashOfRowKey(keyCell: number, request: number): number {
-  return keyCell + request;
+  return { keyCell, request, hash: keyCell + request, repeat: Number(repeat) };
 }
 
 /** A hash of the ordering key of a record (record-order.ts). 0: there is no such key. */

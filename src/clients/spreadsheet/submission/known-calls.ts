@@ -6,10 +6,11 @@
  * another key, but its URL finds the call, and the `match` is `edited`. `decideRow` then decides what to send.
  */
 import { pathPattern } from '../calls/path-pattern.ts';
-import { hadNoEffect, type StoredCall } from './call-list.ts';
-import { type KeyedItem, keyIn } from './item-keys.ts';
+import type { StoredCall } from './call-list.ts';
+import { hadNoEffect } from './decide-row.ts';
+import { type KeyedItem, keyIn, withKey } from './item-keys.ts';
 import { type Clues, emptyClues, type ListOptions, listByPath } from './listed-calls.ts';
-import { withOtherHeaders } from './read-calls.ts';
+import { readVerdicts } from './read-calls.ts';
 import { callOfReceipt, findNewest, inLookups } from './receipts.ts';
 import { type Options as RowCallOptions, RowCalls } from './row-calls.ts';
 import { indexRows, type RowIndex } from './row-index.ts';
@@ -80,15 +81,26 @@ function distinct(items: KeyedItem[], { rows }: RowCalls): KeyedItem[] {
   return items.filter(({ index, key }) => key !== null && rows.first[index] === index);
 }
 
-/** A key does not cover `--header`, so a call with the row's key may have had other headers. A dry run finds out. */
+/**
+ * A key does not cover the text of `--header`, and the service never shows headers. But it answers a known key with
+ * another request as a `conflict`. So a dry run of the earlier call with the row's headers shows whether they differ.
+ */
 async function markOtherHeaders(submission: Submission, items: KeyedItem[], found: RowCalls): Promise<void> {
-  const suspects = items.flatMap(({ index, text, key }) => {
+  const suspects = items.flatMap(({ index, text, fields: { method, headers }, key }) => {
     const call = found.get(index);
+    const edited = call?.name && found.editedRequests.get(call.name.jobId);
+    if (edited) {
+      const start = JSON.stringify({ idempotency_key: call.name.key, method, path: edited.path, headers }).slice(0, -1);
+      return [{ index, call, text: edited.body_json === null ? `${start}}` : `${start},"body":${edited.body_json}}` }];
+    }
     const mayDiffer = call?.hasOwnKey && !call.isKeyForgotten && (call.hasHeaders || found.rows.hasHeaders);
-    return mayDiffer ? [{ index, text, call, key: keyIn(call.repeat, key!) }] : [];
+    return mayDiffer ? [{ index, call, text: withKey(text, keyIn(call.repeat, key!)) }] : [];
   });
-  for (const { index, call } of await withOtherHeaders(submission, suspects)) {
-    found.set(index, { ...call, hasOtherHeaders: true });
+  const texts = suspects.map(({ text }) => text);
+  for (const [at, verdict] of (await readVerdicts(submission, texts)).entries()) {
+    const { index, call } = suspects[at]!;
+    if (verdict === 'duplicate') continue;
+    found.set(index, { ...call, [verdict === 'conflict' ? 'hasOtherHeaders' : 'hasUnknownHeaders']: true });
   }
 }
 
@@ -102,6 +114,6 @@ async function matchChangedTable({ calls: file }: Submission, own: OwnKeys, foun
     return call === undefined || hadNoEffect(call);
   };
   await clues.respelled.findRows(file, isUnsent);
+  clues.strays.findRekeyed(found, (index) => clues.respelled.has(index));
   await clues.strays.findReshaped(own.items, found);
-  if (found.rows.comparedAs === 'POST') await clues.strays.findRekeyed(file, found);
 }

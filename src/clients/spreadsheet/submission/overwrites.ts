@@ -32,6 +32,8 @@ export class Overwrites {
   readonly #writtenBy: Uint32Array;
   /** By group: the hash of the id of its open job that lacks the rows' ordering key, 0 or `severalJobs`. */
   readonly #unorderedJob: Float64Array;
+  /** The same by row, for the calls with its id. These can have another URL. */
+  readonly #unorderedOfRow: Float64Array;
   /** By group: when its newest open job was submitted. */
   readonly #openMs: Float64Array;
   readonly #hasFixedUrl: boolean;
@@ -47,6 +49,7 @@ export class Overwrites {
     this.#hasFixedUrl = hasFixedUrl;
     this.#isBulk = hasFixedUrl && (rows.hasKeyColumn || rows.sharesUrl[0] === 1);
     this.#unorderedJob = new Float64Array(groups);
+    this.#unorderedOfRow = new Float64Array(groups);
     this.#openMs = new Float64Array(groups);
   }
 
@@ -72,18 +75,28 @@ export class Overwrites {
       if (isOrdered || !this.#isBulk) this.#openMs[group] = Math.max(this.#openMs[group]!, call.startedMs);
       if (isOrdered) continue;
       this.hasUnorderedCalls = true;
-      this.#unorderedJob[group] = this.#unorderedJob[group] === 0 ? hashOf(listed.job_id) : severalJobs;
+      this.#unorderedJob[group] = joinJobs(this.#unorderedJob[group]!, hashOf(listed.job_id));
     }
+  }
+
+  /** Notes a call with the row's id. If it has failed under another ordering key, nothing would refuse its late retry. */
+  addCallOfRow({ listed, call, order, isOpen, members }: Write, row: number): void {
+    const rows = this.#rows;
+    if (row >= this.#unorderedOfRow.length || rows.isOrderedWith(row, order)) return;
+    const isGivenUp = call.isDismissed || call.isCancelled || call.isOvertaken || listed.replaced;
+    const mayReturn = call.state === 'failed' && !isGivenUp && order !== 0 && rows.orders[row] !== 0;
+    if (!(isOpen || mayReturn) || !rows.isAffectedBy(row, members())) return;
+    this.hasUnorderedCalls = true;
+    this.#unorderedOfRow[row] = joinJobs(this.#unorderedOfRow[row]!, hashOf(listed.job_id));
   }
 
   /** @param call the row's own call */
   openCallsOf(index: number, call: StoredCall | undefined): Pick<RowFacts, 'hasNewerCall' | 'unorderedCall'> {
     const group = this.#rows.group[index] ?? 0;
-    const isOwnOpen = call !== undefined && call.state !== 'succeeded' && call.state !== 'failed';
     // At a bulk endpoint, only the key cell shows that a call is for the row's record.
-    if (this.#isBulk) return isOwnOpen && !call.isOrdered && !call.isDismissed ? { unorderedCall: 'own' } : {};
-    const job = this.#unorderedJob[group];
-    const whose = job && (isOwnOpen && job === hashOf(call.name!.jobId) ? 'own' : 'other');
+    const job = joinJobs(this.#unorderedOfRow[index] ?? 0, this.#isBulk ? 0 : (this.#unorderedJob[group] ?? 0));
+    const whose = job && (call?.name !== undefined && job === hashOf(call.name.jobId) ? 'own' : 'other');
+    if (this.#isBulk) return { unorderedCall: whose || undefined };
     return { hasNewerCall: (this.#openMs[group] ?? 0) > (call?.startedMs ?? 0), unorderedCall: whose || undefined };
   }
 
@@ -103,4 +116,9 @@ export class Overwrites {
     const written = members();
     return [...rows.groupsFrom(urlRow)].filter((group) => overlap(written, rows.membersOf(group)));
   }
+}
+
+/** Each is the hash of a job's id, 0 for no job, or `severalJobs`. */
+function joinJobs(one: number, other: number): number {
+  return one === 0 || other === 0 || one === other ? one || other : severalJobs;
 }

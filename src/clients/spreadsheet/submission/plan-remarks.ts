@@ -7,14 +7,7 @@
  */
 
 import { excerpt } from '../../../system/text-file/file-error.ts';
-import {
-  addOption,
-  option,
-  type Sentence,
-  sentence,
-  terminalOption,
-  wording,
-} from '../../../system/text-file/sentence.ts';
+import { addOption, option, type Sentence, sentence, terminalOption } from '../../../system/text-file/sentence.ts';
 import { unlessGone } from '../expected-errors.ts';
 import { lostFilterObjections } from '../objections/lost-filters.ts';
 import { type Objection, ObjectionRows, objectionSentence } from '../objections/objection.ts';
@@ -63,36 +56,17 @@ export async function objectionsToPlan(comparison: Comparison, { summary, sent, 
   const [{ calls }, { first, method }] = [submission, known.rows];
   // The action `answer` skips a row, because an earlier call already has its result.
   const isAnswered = (index: number) => rowAt(index).decision.action === 'answer';
-  const callOf = (index: number) => known.callOf(index);
-  const isSkipped = (_call: unknown, index: number) => isAnswered(index);
   return [
     // Objections to the file's content, narrowed to the rows that are sent. The others each have their own module.
     ...calls.objections.flatMap((objection) => objection.among?.((index) => sent[index] === 1) ?? objection),
     ...listObjections,
     ...undoneObjections(calls, method, (index) => undone.has(first[index]!) && isAnswered(index)),
-    ...otherTablesCalls(comparison),
     ...lostFilterObjections(summary.notSent.unfiltered),
     ...(options.sameUrl ? [] : oldAnswers.objections()),
-    ...(options.mergeEqual ? [] : known.equalPosts.objections(calls, callOf, isSkipped, addOption('--again'))),
     ...known.respelled.objections(calls, (index) => rowAt(index).decision),
     ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(comparison) : []),
     ...shownWithoutCall(comparison, hasKnownRows),
   ];
-}
-
-/** Two tables may set a price twice, or add a note each. Only the user knows, so a run asks before it cancels the first. */
-function otherTablesCalls({ submission: { calls }, known, options, rowAt }: Comparison): Objection[] {
-  const rows = new ObjectionRows();
-  for (const [index, first] of known.rows.first.entries()) {
-    const call = known.callOf(first);
-    if (call?.isOfOtherTable && call.match === 'edited' && rowAt(index).decision.action === 'replace')
-      rows.add(calls.numberOf(index));
-  }
-  return rows.objections({
-    cause: 'this would cancel an unfinished call that a table with another name has made to the same record',
-    remedy: sentence`If both calls add values, such as notes, say so with ${option('--same-url')} send${options.isLocal ? ', and then run that table again' : ''}. If this table has the newer values, ${wording('add --yes', 'send these rows as they are')}`,
-    option: { name: 'sameUrl', values: ['send'] },
-  });
 }
 
 function otherNotes({ unfinishedAgain }: PlanOptions, conflicts: number): Sentence[] {

@@ -8,9 +8,7 @@
  * that follow the submission, such as a retry of the failed jobs. plan-remarks.ts has the notes and objections for the
  * user.
  */
-import { quoted } from '../../../system/errors.ts';
-import { FileError } from '../../../system/text-file/file-error.ts';
-import { addOption, option, type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
+import { option, type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { withoutOrder } from '../calls/record-order.ts';
@@ -22,7 +20,16 @@ import { type Decision, mayHaveActed } from './decide-row.ts';
 import { keyIn, keyNotSent, withKey } from './item-keys.ts';
 import { OldAnswers } from './old-answers.ts';
 import { notesOfPlan, objectionsToPlan } from './plan-remarks.ts';
-import { countRow, emptySummary, isOnlyPolled, isSent, type PlanSummary } from './plan-summary.ts';
+import {
+  addRow,
+  countRow,
+  emptySummary,
+  isOnlyPolled,
+  isSent,
+  noRows,
+  type PlanSummary,
+  rowWords,
+} from './plan-summary.ts';
 import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
 
 export interface Plan {
@@ -50,8 +57,9 @@ export interface FilePlan extends Plan {
   readonly repeats: Uint32Array;
   /** Whether the same command would have other lines later, because a row replaces a call or is kept back. */
   readonly dependsOnStates: boolean;
-  readonly unorderedJobs: Comparison['known']['unorderedJobs'];
-  /** The part of `notes` about rows that wait behind a held or failing call. */
+  /** What a repeated upload must know about the jobs that its lines have made. */
+  readonly known: Pick<Comparison['known'], 'unorderedJobs' | 'replacedKeys'>;
+  /** The part of `notes` about rows that wait behind an earlier call. */
   readonly behindNotes: readonly Sentence[];
   /** Whether this run makes the call of the row. */
   sends(index: number): boolean;
@@ -65,7 +73,7 @@ export interface FilePlan extends Plan {
 const maxNamed = 100;
 
 /**
- * The entry. Throws a FileError if the table was sent with another key column.
+ * The entry.
  * @param own the file's items with their idempotency keys. `own.changed` is usually `none`: each has the key in its
  * text. `some`: a few have got another. `former`: all have the keys that an earlier release gave them.
  */
@@ -78,12 +86,11 @@ export async function planSubmission(
   const comparison = await compareRows(submission, own, options);
   const counts = countRows(comparison);
   const { summary, sent, byRow } = counts;
-  if (!counts.hasKnownRows && summary.notSent.rekeyed) throw otherKeyColumn(comparison);
   // If no row needs a suffix or a reference to an earlier job, the items follow from the file alone. The batch then
   // gets an idempotency key from the file's hash, so that running the same file again continues the same batch.
   const isPlain = counts.hasPlainKeys && own.changed !== 'some' && !options.again && !options.unfinishedAgain;
   const sha256 = own.changed === 'former' ? calls.formerSha256! : calls.sha256;
-  const behind = behindNotes(comparison);
+  const behind = [...followerNotes(comparison), ...behindNotes(comparison)];
   async function* lines(isWanted = (_index: number) => true) {
     for await (const item of own.items()) if (isWanted(item.index)) yield lineOf(item, comparison.rowAt(item.index));
   }
@@ -97,7 +104,7 @@ export async function planSubmission(
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     steps: counts.steps,
     dependsOnStates: counts.dependsOnStates,
-    unorderedJobs: comparison.known.unorderedJobs,
+    known: comparison.known,
     behindNotes: behind,
     sends: (index) => sent[index] === 1,
     lineOf: (item) => lineOf(item, comparison.rowAt(item.index)),
@@ -193,16 +200,21 @@ function lineOf(item: OwnItem, { call, decision, repeat }: PlannedRow): string {
   return hasOtherKey ? withKey(text, key, { replaces: given }) : text;
 }
 
-function otherKeyColumn({ submission: { calls }, known }: Comparison): FileError {
-  const { index, column } = known.strays.rekeyed!;
-  const how =
-    column === undefined
-      ? sentence`without ${option('--key-column')}`
-      : sentence`with ${option('--key-column')} ${quoted(column)}`;
-  return new FileError([
-    sentence`row ${calls.numberOf(index)} was sent before, ${how}. Do the same now, so that no row is sent twice`,
-    sentence`Nothing was sent. To send all rows anew, ${addOption('--again')}`,
-  ]);
+/** Names the changed rows whose earlier call still waits, and so is sent too. */
+function followerNotes({ submission: { calls }, known, options, rowAt }: Comparison): Sentence[] {
+  const rows = noRows();
+  for (let index = 0; index < known.rows.count && known.rows.comparedAs !== 'GET'; index++) {
+    const { call, decision } = rowAt(index);
+    if (decision.kind === 'changed' && decision.action === 'send' && call?.state === 'waiting')
+      addRow(rows, calls.numberOf(index));
+  }
+  if (rows.count === 0 || options.isLocal) return [];
+  const why = options.replace
+    ? sentence`${option('--replace')} cancels no call that has other headers or more members, or may have taken effect`
+    : sentence`If ${option('--replace')} is given when a changed ${calls.unit} is first sent, it cancels such a call`;
+  return [
+    sentence`${rowWords(calls.unit, rows)}: sent after an earlier call that still waits, so the API gets both. ${why}`,
+  ];
 }
 
 /**

@@ -141,8 +141,7 @@ export function callWords(jobs: number, packedCalls: number | undefined): string
 
 /** The lines below `planLine`: why its calls are not simply the changed and new rows. */
 export function planNotes(summary: PlanSummary): Sentence[] {
-  const line = (group: RowCount, one: string, many: string, rest: Sentence = '') =>
-    group.count === 0 ? [] : [sentence`${rowWords(summary.unit, group)} ${group.count === 1 ? one : many}${rest}`];
+  const line = lineAbout.bind(null, summary);
   return [
     ...line(summary.waiting, 'still waits', 'still wait', ' to be sent'),
     ...line(summary.resent, 'is', 'are', ' sent again'),
@@ -154,14 +153,23 @@ export function planNotes(summary: PlanSummary): Sentence[] {
       'have',
       sentence` no known call, but the table shows a success. Only ${terminalOption('--again')} sends such a row`,
     ),
-    ...Object.entries(summary.notSent).flatMap(([why, group]) => {
-      // The run has a separate warning for these two causes, which names the rows.
-      if (why === 'respelled' || why === 'unfiltered') return [];
-      const { isEdit, cause, remedy } = notSentWords[why as NotSent];
-      const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
-      return line(group, one, many, sentence` not sent, because ${cause}. ${remedy}`);
-    }),
+    ...notSentNotes(summary),
   ];
+}
+
+/** One line for each reason why rows are reported, with its remedy. */
+export function notSentNotes(summary: PlanSummary): Sentence[] {
+  return Object.entries(summary.notSent).flatMap(([why, group]) => {
+    // The run has a separate warning for these two causes, which names the rows.
+    if (why === 'respelled' || why === 'unfiltered') return [];
+    const { isEdit, cause, remedy } = notSentWords[why as NotSent];
+    const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
+    return lineAbout(summary, group, one, many, sentence` not sent, because ${cause}. ${remedy}`);
+  });
+}
+
+function lineAbout({ unit }: PlanSummary, group: RowCount, one: string, many: string, rest: Sentence): Sentence[] {
+  return group.count === 0 ? [] : [sentence`${rowWords(unit, group)} ${group.count === 1 ? one : many}${rest}`];
 }
 
 /** `row 2`, `rows 2, 3`, or `195 rows (2, 3, …)` */

@@ -1,12 +1,12 @@
 /**
  * Fetches the calls that earlier runs have made, so that a run can skip the rows that were already sent. For a table
  * with `--path '/customers/{id}'`, it streams the service's calls to the same upstream and account whose paths begin
- * with `/customers/`. It also finds out which calls were made with another `--header`. It stores nothing.
+ * with `/customers/`. It stores nothing.
  */
 import { type ListedCall, SluiceError } from '../../library/index.ts';
 import { patiently } from '../../library/patience.ts';
 import { unlessGone } from '../expected-errors.ts';
-import { rowKeyPrefix, withKey } from './item-keys.ts';
+import { rowKeyPrefix } from './item-keys.ts';
 import type { Submission } from './submission.ts';
 
 export interface CallReader {
@@ -41,7 +41,7 @@ export async function readCalls(submission: Submission, reader: CallReader): Pro
 }
 
 /** Selects the calls that rows have made to this upstream and account. */
-export function accountFilter({ upstream, partition_key }: Submission['defaults']) {
+export function accountFilter({ upstream, partition_key }: { upstream?: string; partition_key?: string | null }) {
   return { ...(partition_key && { partition_key }), upstream: upstream!, key_prefix: rowKeyPrefix };
 }
 
@@ -52,35 +52,29 @@ async function bodyOf({ client, signal }: Submission, { job_id }: ListedCall): P
 /** Characters in one dry run. A JSON batch has at most 16 MiB. */
 const maxCharacters = 1_000_000;
 
-/**
- * Finds the rows whose earlier calls were made with another `--header`. A row's key does not cover a fixed header, and
- * the service never shows headers. But it answers a known key with another request as a `conflict`, so this submits the
- * items as a dry run.
- */
-export async function withOtherHeaders<Row extends { readonly text: string; readonly key: string }>(
+/** The verdict that a submission would give each of these items. undefined: the service has refused the dry run. */
+export async function readVerdicts(
   { client, defaults, signal }: Submission,
-  known: readonly Row[],
-): Promise<Row[]> {
-  const found: Row[] = [];
+  texts: readonly string[],
+): Promise<Array<string | undefined>> {
+  const verdicts: Array<string | undefined> = [];
   const { upstream, partition_key } = defaults;
   const start = JSON.stringify({ defaults: { upstream, partition_key } }).slice(0, -1);
-  for (let from = 0; from < known.length;) {
+  while (verdicts.length < texts.length) {
     const items: string[] = [];
-    for (let characters = 0; from + items.length < known.length;) {
-      const { text, key } = known[from + items.length]!;
+    for (let characters = 0; verdicts.length + items.length < texts.length;) {
+      const text = texts[verdicts.length + items.length]!;
       characters += text.length;
       if (items.length > 0 && characters > maxCharacters) break;
-      items.push(withKey(text, key));
+      items.push(text);
     }
     const batch = `${start},"items":[${items.join(',')}]}`;
-    const verdicts = await patiently(() => client.dryRun(batch, { signal }), { signal }).catch((error: unknown) => {
+    const response = await patiently(() => client.dryRun(batch, { signal }), { signal }).catch((error: unknown) => {
       // The real submission will meet the same refusal, and reports it.
       if (error instanceof SluiceError && error.status < 500) return undefined;
       throw error;
     });
-    for (const { index, verdict } of verdicts?.items ?? [])
-      if (verdict === 'conflict') found.push(known[from + index]!);
-    from += items.length;
+    verdicts.push(...items.map((_, at) => response?.items[at]?.verdict));
   }
-  return found;
+  return verdicts;
 }

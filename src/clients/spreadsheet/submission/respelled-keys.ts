@@ -19,6 +19,7 @@ import type { Calls } from '../calls/calls.ts';
 import { normalForms, quotedSpelling } from '../calls/normal-forms.ts';
 import { usualSpellings } from '../calls/number-spellings.ts';
 import { TextList } from '../calls/packed-lists.ts';
+import { joinKeyCells } from '../calls/row-items.ts';
 import { type Objection, ObjectionRows } from '../objections/objection.ts';
 import { partsOfPath } from './by-value.ts';
 import type { Decision } from './decide-row.ts';
@@ -63,9 +64,10 @@ export class RespelledKeys {
   async findRows({ keyCells }: Calls, isNew: (index: number) => boolean): Promise<void> {
     if (keyCells === undefined || this.#byForm.size + this.#digests.size === 0) return;
     let index = 0;
-    for await (const cell of keyCells()) {
-      const earlier = isNew(index) ? this.#findEarlier(cell) : undefined;
-      if (earlier !== undefined) {
+    for await (const cells of keyCells()) {
+      for (const [at, cell] of isNew(index) ? cells.entries() : []) {
+        const earlier = this.#findEarlier(cell, (spelling) => joinKeyCells(cells.with(at, spelling)));
+        if (earlier === undefined) continue;
         this.#rows.add(index);
         this.#example ||= `${quotedSpelling(cell)} for ${quotedSpelling(earlier)}`;
       }
@@ -92,13 +94,14 @@ export class RespelledKeys {
     ];
   }
 
-  #findEarlier(cell: string): string | undefined {
+  /** @param idWith the row's id, with another spelling of this cell */
+  #findEarlier(cell: string, idWith: (spelling: string) => string): string | undefined {
     for (const form of normalForms(cell)) {
       const position = this.#byForm.get(hashOf(form));
       if (position !== undefined) return this.#earlierCells.at(position);
       if (this.#digests.size === 0) continue;
       for (const spelling of [form, ...usualSpellings(form)]) {
-        if (this.#digests.get(keyCellHash(spelling)) !== undefined) return spelling;
+        if (this.#digests.get(keyCellHash(idWith(spelling))) !== undefined) return spelling;
       }
     }
     return undefined;

@@ -1,4 +1,5 @@
 /** Keeps one call for each row, in whatever order the service lists them: usually the latest, as `wins` decides. */
+import type { ListedCall } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { CallList, type StoredCall } from './call-list.ts';
 import { type KnownCall, mayHaveActed } from './decide-row.ts';
@@ -10,7 +11,6 @@ export interface Options {
   readonly namesAll?: boolean;
   /** The numbers of the rows whose older calls are kept too, in `history`. */
   readonly historyOf?: ReadonlySet<number>;
-  readonly sameUrl?: 'send' | undefined;
 }
 
 export class RowCalls extends CallList {
@@ -25,14 +25,14 @@ export class RowCalls extends CallList {
   readonly overwrites: Overwrites;
   /** By row: a POST with its key cell whose job is deleted. It may be from any table with these key cells. */
   readonly deletedPosts = new CallList();
+  /** By job id: the requests of unfinished or failed calls with headers, whose rows were edited since. */
+  readonly editedRequests = new Map<string, Pick<ListedCall, 'path' | 'body_json'>>();
   readonly #namesAll: boolean;
-  readonly #addsValues: boolean;
 
-  constructor(rows: RowIndex, file: Calls, hasFixedUrl: boolean, { namesAll = false, historyOf, sameUrl }: Options) {
+  constructor(rows: RowIndex, file: Calls, hasFixedUrl: boolean, { namesAll = false, historyOf }: Options) {
     super(rows.count);
     this.rows = rows;
     this.#namesAll = namesAll;
-    this.#addsValues = sameUrl !== undefined;
     this.lastRepeat = new Int32Array(rows.count).fill(-1);
     this.overwrites = new Overwrites(rows, hasFixedUrl);
     for (let index = 0; historyOf?.size && index < rows.count; index++) {
@@ -45,9 +45,7 @@ export class RowCalls extends CallList {
     const call = this.get(index) ?? (wasTableSent ? this.deletedPosts.get(index) : undefined);
     if (call === undefined) return undefined;
     const isOutdated = !call.hasOwnKey || Boolean(call.isKeyForgotten || call.hasOtherHeaders || call.isDeleted);
-    // A table of notes that comes again has lost none of them. An equal call of another table proves less.
-    const isOwnNote = this.#addsValues && !call.isOfOtherTable;
-    return Object.assign(call, { isOutdated, isOverwritten: !isOwnNote && this.overwrites.isOverwritten(index, call) });
+    return Object.assign(call, { isOutdated, isOverwritten: this.overwrites.isOverwritten(index, call) });
   };
 
   addReceipt(index: number, call: StoredCall): void {
@@ -60,17 +58,11 @@ export class RowCalls extends CallList {
   offer(index: number, call: StoredCall): void {
     if (call.match === 'same') this.firstEqualMs = Math.min(this.firstEqualMs ?? Infinity, call.startedMs);
     const other = this.get(index);
-    if (other !== undefined && !this.#isBetter(call, other)) return;
+    if (other !== undefined && !wins(call, other, this.rows.comparedAs !== 'POST')) return;
     // A plain success needs no action, so it drops its key and job id (`name`) to save memory.
     const isPlain = call.hasOwnKey && call.state === 'succeeded' && !call.isKeyExpiring && !call.isKeyForgotten;
     this.involveHeaders ||= call.hasHeaders === true || this.rows.hasHeaders;
     this.set(index, isPlain && !this.#namesAll ? { ...call, name: undefined } : call);
-  }
-
-  #isBetter(call: StoredCall, other: StoredCall): boolean {
-    // If the calls add values, a note of another table must not make the row's own note look unsent.
-    if (this.#addsValues && !call.isOfOtherTable !== !other.isOfOtherTable) return !call.isOfOtherTable;
-    return wins(call, other, this.rows.comparedAs !== 'POST');
   }
 }
 

@@ -3,7 +3,8 @@
  * example, a user runs yesterday's output file in another folder. No call is known there, so each POST looks new. But
  * the row's `state` cell says `succeeded`, so the row is not sent.
  */
-import { type Decision, decideRow, type RowFacts, type RowOptions } from './decide-row.ts';
+import type { NotSent } from '../../../system/text-file/not-sent.ts';
+import { type Decision, decideRow, isInDoubt, type KnownCall, type RowFacts, type RowOptions } from './decide-row.ts';
 
 export interface GuardedRow extends RowFacts {
   /** The row's own `state` cell, if the input is the output of an earlier run. */
@@ -14,19 +15,16 @@ export interface GuardedRow extends RowFacts {
   readonly isRespelled?: boolean;
   /** It is a DELETE whose query has only empty cells, as in `/members?email=`, so it could delete every record. */
   readonly isUnfiltered?: boolean;
-  readonly hasOrderingKey?: boolean;
 }
 
 export interface GuardOptions extends RowOptions {
   readonly spelling?: 'new' | undefined;
-  /** `--same-url send`: the calls add values, and overwrite none. */
-  readonly sameUrl?: 'send' | undefined;
   readonly isLocal?: boolean | undefined;
   readonly isFifo?: boolean | undefined;
 }
 
 export function decideWithGuards(row: GuardedRow, options: GuardOptions): Decision {
-  const guards = [guardStateCell, guardSpelling, guardUnfiltered, guardEarlierWrite, guardOrder];
+  const guards = [guardStateCell, guardSpelling, guardUnfiltered, guardReplacement, guardOrder];
   return guards.reduce((decision, guard) => guard(decision, row, options), decideRow(row, options));
 }
 
@@ -53,29 +51,34 @@ function guardUnfiltered(decision: Decision, { isUnfiltered }: GuardedRow): Deci
   return isUnfiltered && startsCall(decision) ? { kind: decision.kind, action: 'report', why: 'unfiltered' } : decision;
 }
 
-/** The row follows its earlier update, if a replacement would drop a write or land before a later call. */
-function guardEarlierWrite(decision: Decision, row: GuardedRow, { again, sameUrl }: GuardOptions): Decision {
-  if (decision.action !== 'replace' || row.method === 'POST' || row.method === 'GET') return decision;
-  const { state, match, writesMore, isOfOtherTable, isOrdered, isOvertaken } = row.call!;
+/** The earlier call stays if it may be for another store, or if a replacement would drop a write or pass a later call. */
+function guardReplacement(decision: Decision, row: GuardedRow, { held }: GuardOptions): Decision {
+  if (decision.action !== 'replace') return decision;
+  const { state, match, writesMore, hasOtherHeaders, hasUnknownHeaders, isOrdered, isOvertaken } = row.call!;
+  const isPost = row.method === 'POST';
+  // The user has asked to send this very POST again, perhaps because a header was wrong.
+  const isRepeat = isPost && (held === 'retry' || (state === 'failed' && match === 'same'));
+  const mayBeOfOtherStore = (hasOtherHeaders || hasUnknownHeaders) && !isRepeat;
   // A replacement has the position of the job that it replaces.
   const wouldPass = isOvertaken || (isOrdered && row.hasNewerCall);
-  // A batch succeeds if its failed jobs have successful replacements, so another table's failure must stay.
-  const isKeptFailure = state === 'failed' && match === 'edited' && (writesMore || isOfOtherTable);
-  const adds = sameUrl && match === 'edited' && (state === 'waiting' || isOfOtherTable);
-  // `--again` is the way to give up an unfinished call of the same table.
-  const isKept = state !== 'failed' && (again ? adds && isOfOtherTable : adds || writesMore);
-  return wouldPass || isKeptFailure || isKept ? { ...decision, action: 'send' } : decision;
+  if (!mayBeOfOtherStore && !writesMore && !wouldPass) return decision;
+  const isUnclear = state === 'waiting' && mayBeOfOtherStore && (isPost || hasUnknownHeaders);
+  return isUnclear ? { ...decision, action: 'report', why: 'headers' } : { ...decision, action: 'send' };
 }
 
-/** An open call without the row's ordering key could land after the row, and bring an older value back. */
-function guardOrder(decision: Decision, row: GuardedRow, options: GuardOptions): Decision {
-  const { call, unorderedCall } = row;
-  // `run` cannot let an edited row follow its own waiting call. Without a service, no later run would send that call.
-  const cannotFollow = options.isLocal ? !call?.isOfOtherTable : row.hasOrderingKey && !options.isSubmit;
-  const adds = options.sameUrl && !(unorderedCall === 'own' && cannotFollow);
-  if (!unorderedCall || options.again || adds || options.isFifo || !startsCall(decision)) return decision;
+/** A call without the row's ordering key could land after the row, and bring an older value back. */
+function guardOrder(decision: Decision, { call, unorderedCall }: GuardedRow, options: GuardOptions): Decision {
+  // Without a service, that call leaves only if its own file runs again.
+  if (!unorderedCall || (options.again && options.isLocal) || options.isFifo || !startsCall(decision)) return decision;
+  if (unorderedCall === 'other') return { ...decision, action: 'report', why: 'behind' };
   const endsOwnCall = decision.action !== 'send' || decision.recordsDone;
-  return unorderedCall === 'own' && endsOwnCall ? decision : { ...decision, action: 'report', why: 'behind' };
+  return endsOwnCall ? decision : { ...decision, action: 'report', why: whyOwnCallStays(call!, options) };
+}
+
+function whyOwnCallStays(call: KnownCall, { replace, isSubmit }: GuardOptions): NotSent {
+  if (call.state === 'running') return 'running';
+  if (isInDoubt(call)) return isSubmit ? 'behind' : 'held';
+  return replace || call.writesMore || call.hasOtherHeaders ? 'behind' : 'waiting';
 }
 
 function startsCall({ action }: Decision): boolean {

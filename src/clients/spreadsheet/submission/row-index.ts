@@ -6,6 +6,7 @@
  */
 import type { Calls } from '../calls/calls.ts';
 import type { PathPattern } from '../calls/path-pattern.ts';
+import { orderingKeyOf } from '../calls/record-order.ts';
 import { membersByPath, overlap } from './body-members.ts';
 import { outlineOf } from './by-value.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
@@ -14,7 +15,10 @@ import { LaterWrites } from './later-writes.ts';
 import { comparedMethod, hasRows, type OwnKeys } from './submission.ts';
 
 export async function indexRows(calls: Calls, own: OwnKeys, { literals }: PathPattern, updates = false) {
-  const rows = new RowIndex(calls.total, hasRows(calls), updates);
+  const rows = new RowIndex(calls.total, hasRows(calls), updates, calls.order !== undefined && calls.hasHeaderCells);
+  if (rows.hasStores && calls.keyCells) {
+    for await (const [, { parts, keyCell }] of calls.numberedItems!()) rows.addFormerRecord(`${parts.path} ${keyCell}`);
+  }
   // In `/customers/{id}?x=1`, the path names the record. In `/customers?id={id}`, the query does.
   const hasIdInPath = !literals[0]!.includes('?') || calls.total === 1;
   let writes: LaterWrites | undefined;
@@ -41,6 +45,11 @@ export class RowIndex {
   readonly orders: Float64Array;
   readonly byKey = new HashIndex();
   readonly byKeyCell = new HashIndex();
+  /**
+   * The rows have header cells and `--ordering-key`, as with `X-Store: {store}` and `{store}/products/{id}`. One URL
+   * then names a record in each store, so the ordering key counts as a part of the URL.
+   */
+  readonly hasStores: boolean;
   /** The first row with each URL. Empty for POSTs that create records, because their URL names no record. */
   readonly byUrl = new HashIndex();
   /** The `outlineOf` each POST that creates a record. */
@@ -55,6 +64,9 @@ export class RowIndex {
   /** By first row of a group: whether another row has its URL. */
   readonly sharesUrl: Uint8Array;
   readonly #byRequest = new HashIndex();
+  /** With `hasStores`: the first row of each store at a URL, and the default ordering keys with a key cell. */
+  readonly #storesAtUrl = new Map<number, number[]>();
+  readonly #formerOrders = new HashIndex();
   readonly #shapeOf: Uint32Array;
   readonly #shapeIds = new Map<string, number>();
   /** By first row of a group: the next group with its URL. 0: there is none. */
@@ -66,9 +78,10 @@ export class RowIndex {
    * @param areRows false: the file has ready-made items, whose keys are no digests of their requests
    * @param updates whether the POSTs update records, so that they are compared as PATCHes are
    */
-  constructor(total: number, areRows: boolean, updates = false) {
+  constructor(total: number, areRows: boolean, updates = false, hasStores = false) {
     const size = areRows ? total : 0;
     this.#areRows = areRows;
+    this.hasStores = hasStores;
     this.#updates = updates && areRows;
     this.first = new Uint32Array(total);
     this.requests = new Float64Array(size);
@@ -108,6 +121,25 @@ export class RowIndex {
     else this.#addUrl(index, hashOf(String(fields.path)));
   }
 
+  addFormerRecord(record: string): void {
+    this.#formerOrders.set(orderOf(orderingKeyOf(record)));
+  }
+
+  /** Whether a call's ordering key shows its store. It does not if the call was made without `--ordering-key`. */
+  namesStore(path: string, order: number): boolean {
+    if (!this.hasStores || order === 0) return false;
+    return order !== orderOf(orderingKeyOf(path)) && this.#formerOrders.get(order) === undefined;
+  }
+
+  /** The first row with this call's URL, in each store that the call may be for. */
+  rowsAtUrl(path: string, order: number): readonly number[] {
+    if (this.byUrl.size === 0) return [];
+    const namesStore = this.namesStore(path, order);
+    if (this.hasStores && !namesStore) return this.#storesAtUrl.get(hashOf(path)) ?? [];
+    const row = this.byUrl.get(hashOf(path) + (namesStore ? order : 0));
+    return row === undefined ? [] : [row];
+  }
+
   hasRequest(request: number): boolean {
     return (this.hasKeyColumn ? this.#byRequest : this.byKey).get(request) !== undefined;
   }
@@ -138,11 +170,15 @@ export class RowIndex {
     this.#shapeOf[index] = this.#shapeIds.get(text)!;
   }
 
-  #addUrl(index: number, url: number): void {
+  #addUrl(index: number, path: number): void {
+    const url = this.hasStores ? path + this.orders[index]! : path;
     const head = this.byUrl.get(url);
     this.group[index] = index;
     if (head === undefined) {
       this.byUrl.set(url, index);
+      if (!this.hasStores) return;
+      if (!this.#storesAtUrl.has(path)) this.#storesAtUrl.set(path, []);
+      this.#storesAtUrl.get(path)!.push(index);
       return;
     }
     this.sharesUrl[head] = this.sharesUrl[index] = 1;

@@ -4,9 +4,9 @@
  * new, and yesterday's POSTs are "stray": no row has their keys.
  *
  * `add` collects the stray calls. `findReshaped` then pairs each with its row by the members that both bodies have:
- * here, the name and the address. `findRekeyed` pairs them after a change of `--key-column`, which also changes all
- * idempotency keys. Both write the pairs into `known`, the earlier call of each row. They read the table again only if
- * a call could fit. With `--columns same`, PUTs and PATCHes are paired by their members too.
+ * here, the name and the address. `findRekeyed` pairs a row with a POST of the same request under another id, as after
+ * a change of `--key-column`. Both write the pairs into `known`, the earlier call of each row. The table is read again
+ * only if a call could fit. With `--columns same`, PUTs and PATCHes are paired by their members too.
  *
  * A spreadsheet also changes the keys when it saves `12.50` as `12.5`. So the cells of POSTs are compared by value
  * (by-value.ts). Updates are compared as text: `1.10` after `1.1` may be an edit, and a second update does no harm.
@@ -17,20 +17,15 @@ import { isNullWord } from '../calls/cell-readings.ts';
 import { membersByPath } from './body-members.ts';
 import { outlineOf, partsOfPath, readingsOf } from './by-value.ts';
 import { CallList, type StoredCall } from './call-list.ts';
-import { mayHaveActed } from './decide-row.ts';
-import { indexedRows } from './former-keys.ts';
+import { hadNoEffect, mayHaveActed } from './decide-row.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
-import { hashOfRowKey, type KeyedItem, keyCellHash, type RowKey, rowKeyOf } from './item-keys.ts';
+import { type KeyedItem, type RowKey, rowKeyOf } from './item-keys.ts';
 import type { RowIndex } from './row-index.ts';
 
 /** `JSON.parse` rounds such a number, so two ids could look equal. No spreadsheet keeps it either. */
 const longInteger = /[:,[]\s*-?\d{16}/;
 
 export class StrayPosts {
-  /**
-   * The first row that an earlier run has sent with another `--key-column`. `column` is undefined if that run had none.
-   */
-  rekeyed: { readonly index: number; readonly column: string | undefined } | undefined;
   readonly areSought: boolean;
   readonly #rows: RowIndex;
   /** Whether the path takes a cell, as in `/customers/{id}/notes`, so that it can tell rows apart without the body. */
@@ -38,12 +33,12 @@ export class StrayPosts {
   /** Whether `{column:json}` cells give the bodies different nested members. */
   readonly #hasNestedCells: boolean;
   readonly #hasTemplate: boolean;
-  /** The stray calls. `#byCommonCells` and `#byKey` map a hash to a position ("slot") in this list. */
+  readonly #isTable: boolean;
+  readonly #keepsFailures: boolean;
+  /** The stray calls. `#byCommonCells` and `#byRequest` map a hash to a position ("slot") in this list. */
   readonly #calls = new CallList();
   readonly #byCommonCells = new HashIndex();
-  readonly #byKey = new HashIndex();
-  /** The hashes of the requests of the calls in `#byKey`. */
-  readonly #requests = new HashIndex();
+  readonly #byRequest = new HashIndex();
   /** The exact paths and bodies of the calls with headers. A row that equals one differs by a header's cell, so it is new. */
   readonly #withHeaders = new HashIndex();
   /** For each earlier form of the table, the members that it has in common with the present one. */
@@ -56,7 +51,9 @@ export class StrayPosts {
     // If the bodies of PUTs or PATCHes have different members, a gained member can be an edited cell.
     const hasFixedMembers = rows.shapes.length === 1 && calls.options?.empty !== 'omit';
     const ignoresColumns = method !== 'GET' && columns === 'same' && hasFixedMembers;
-    this.areSought = calls.kind === 'table' && (method === 'POST' || ignoresColumns);
+    this.#isTable = calls.kind === 'table';
+    this.#keepsFailures = columns === 'same';
+    this.areSought = method === 'POST' || (this.#isTable && ignoresColumns);
     this.#rows = rows;
     this.#hasTemplate = calls.options?.body !== undefined;
     this.#hasPlaceholder = hasPlaceholder && method === 'POST';
@@ -64,14 +61,17 @@ export class StrayPosts {
   }
 
   /** Notes an earlier call whose idempotency key no row has. */
-  add(listed: ListedCall, { hash, keyCell, request }: RowKey, call: StoredCall): void {
+  add(listed: ListedCall, { keyCell, request }: RowKey, call: StoredCall): void {
     const { path, body_json, in_named_batch, has_headers } = listed;
-    // A row still makes the same request, so only the key column can have changed.
+    // A row still makes the same request, so only the id has changed.
     if (this.#rows.hasRequest(request)) {
-      this.#keepIfBetter(this.#byKey, [hash], call);
-      this.#requests.set(request);
+      const counts = this.#rows.comparedAs === 'POST' && (this.#keepsFailures || !hadNoEffect(call));
+      if (counts) this.#keepIfBetter(this.#byRequest, [request], call);
       return;
     }
+    // A file that has gained its ids has often gained a column for them, and perhaps a new name.
+    const hasGainedIds = this.#rows.hasKeyColumn && keyCell === 0;
+    if (!this.#isTable && !hasGainedIds) return;
     // Otherwise the columns may have changed, or a spreadsheet may have saved the cells in another form.
     const body = body_json === null ? undefined : JSON.parse(body_json);
     const then = this.#membersOf(body);
@@ -86,7 +86,7 @@ export class StrayPosts {
       if (has_headers) this.#withHeaders.set(hashOf(JSON.stringify([path, [...then]])));
     } else {
       // A POST's other columns count only in a batch with this file's name, and only if something is left to recognise the row.
-      const isOfFile = in_named_batch || this.#rows.comparedAs !== 'POST';
+      const isOfFile = in_named_batch || hasGainedIds || this.#rows.comparedAs !== 'POST';
       if (body_json === null || !isOfFile || (common.length === 0 && !this.#hasPlaceholder)) return;
     }
     this.#common.set(JSON.stringify(common), common);
@@ -120,21 +120,13 @@ export class StrayPosts {
       known.set(index, { ...this.#take(slot), match: 'reshaped' });
   }
 
-  /**
-   * Pairs each row without a call with a stray call that has the same request. The earlier key column is unknown, so
-   * this tries the idempotency key that the row would have without a key column, and then with each of its cells.
-   */
-  async findRekeyed(calls: Calls, known: CallList): Promise<void> {
-    if (this.#requests.size === 0) return;
-    for await (const [index, { cells }] of indexedRows(calls, calls.table!.rows())) {
-      const request = this.#rows.requests[index]!;
-      if (this.#rows.first[index] !== index || this.#requests.get(request) === undefined || known.get(index)) continue;
-      const slots = [0, ...cells.map(keyCellHash)].map((keyCell) => this.#byKey.get(hashOfRowKey(keyCell, request)));
-      const best = this.#best(slots);
-      if (best === undefined) continue;
-      const call = this.#take(best);
-      known.set(index, { ...call, match: 'rekeyed' });
-      if (mayHaveActed(call)) this.rekeyed ??= { index, column: calls.table!.columns[slots.indexOf(best) - 1] };
+  /** Pairs each row without a call with a stray call that has the same request. */
+  findRekeyed(known: CallList, isLeftOut: (index: number) => boolean): void {
+    const { count, first, requests } = this.#rows;
+    for (let index = 0; this.#byRequest.size > 0 && index < count; index++) {
+      const slot = this.#byRequest.get(requests[index]!);
+      if (slot === undefined || first[index] !== index || known.get(index) || isLeftOut(index)) continue;
+      known.set(index, { ...this.#take(slot), match: 'rekeyed' });
     }
   }
 
@@ -185,8 +177,9 @@ function likelier(one: Map<number, number>, other: Map<number, number>): Map<num
   return (one.size - other.size || sumOfRows(other) - sumOfRows(one)) >= 0 ? one : other;
 }
 
-/** A call that may have taken effect counts more than a newer one that has not. */
+/** A call that may take effect, or has done so, counts more than a newer one that has not. */
 function isBetter(call: StoredCall, other: StoredCall | undefined): boolean {
   if (other === undefined) return true;
-  return mayHaveActed(call) === mayHaveActed(other) ? call.startedMs > other.startedMs : mayHaveActed(call);
+  const weightOf = (each: StoredCall) => Number(mayHaveActed(each)) + Number(!hadNoEffect(each));
+  return (weightOf(call) - weightOf(other) || call.startedMs - other.startedMs) > 0;
 }

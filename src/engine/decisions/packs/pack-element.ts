@@ -7,8 +7,8 @@
  * `fn.pack_entry_of` and `fn.pack_element_of` in sql/jobs/pack-entries.sql decide the same when a worker claims jobs.
  */
 import { asKey, jsonAt } from '../../../system/json/json-spans.ts';
+import { matchPath } from '../../../system/request/match-path.ts';
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';
-import { matchPath } from '../../model/definitions/path-pattern.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 
 type Call = Pick<ClaimedJob, 'method' | 'path'>;

@@ -5,26 +5,8 @@
 
 import { ask, isTerminal } from '../../../../system/terminal.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
-import { unlessUnreadable } from '../../expected-errors.ts';
 import { type Objection, objectionLine } from '../../objections/objection.ts';
-import type { Submission } from '../../submission/submission.ts';
 import type { RunOptions } from './options.ts';
-
-/**
- * Call this if the objections have stopped the command. A duplicate of one job renews the keys of its whole batch. The
- * submission has a fixed key, so a nightly job stores it only once.
- */
-export async function renewKeys(
-  objections: readonly Objection[],
-  { client, defaults, signal }: Omit<Submission, 'calls'>,
-): Promise<void> {
-  const item = objections.find(({ renewal }) => renewal)?.renewal;
-  if (item === undefined) return;
-  const { upstream, partition_key } = defaults;
-  const batch = JSON.stringify({ name: 'Renewal of keys', defaults: { upstream, partition_key }, items: [item] });
-  // An error must not hide the objection, and the next run tries again.
-  await client.submitBatch(batch, { idempotencyKey: `renew-${item.duplicate_of}`, signal }).catch(unlessUnreadable);
-}
 
 /** Throws a UsageError if an objection stops the command, and the reason of the signal after Ctrl-C. */
 export async function confirmObjections(

@@ -6,23 +6,19 @@ import { clientCommand, type ServiceOptions, UsageError } from '../../../command
 import { type LocalFlags, localOptions } from '../../../in-process/plan/options.ts';
 import { type AddedColumn, addedColumn } from '../../result/added-cells.ts';
 import { type ListEntry, numbersIn, type RowChoice } from '../../submission/held-lists.ts';
-import { columnsOption, type FileOptions, fileOptions, wholeNumber } from '../open-calls.ts';
+import { type FileOptions, fileOptions, type RowFlags, rowOptions, wholeNumber } from '../open-calls.ts';
 import { groupOptions } from '../option-groups.ts';
 import { type LineOptions, lineOptions } from '../submission-options.ts';
 
-export interface RunOptions extends LineOptions, FileOptions, LocalFlags, ServiceOptions {
+export interface RunOptions extends LineOptions, FileOptions, RowFlags, LocalFlags, ServiceOptions {
   readonly to?: string;
   readonly out?: string;
   readonly add?: readonly AddedColumn[];
   readonly format?: 'sluice' | 'openai';
-  readonly undone?: 'send' | 'keep';
   readonly retry?: boolean;
   readonly retryHeld?: RowChoice;
   readonly heldDone?: RowChoice;
-  readonly columns?: 'same' | 'new';
-  readonly spelling?: 'new';
   readonly secrets?: 'same';
-  readonly updates?: boolean;
   readonly first?: number;
   readonly strict?: boolean;
   readonly yes?: boolean;
@@ -34,7 +30,6 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
 const maxRows = 1_048_576;
 
 const secretsHelp = 'a token has changed since the last run, but its account has not: use the earlier answers';
-const undoneHelp = "a later call has undone a row's POST or DELETE. send: repeat the row; keep: leave it unsent";
 
 export function runOptions(command: Command): Command {
   command
@@ -43,11 +38,7 @@ export function runOptions(command: Command): Command {
     .option('--add <name=pointer>', 'a column from each answer, like id=/data/id or url=header:location', addColumn)
     .option('--strict', 'at any objection, such as hidden rows, exit with 2 without a question')
     .option('--yes', 'go on despite an objection, without a question')
-    .addOption(columnsOption())
-    .addOption(new Option('--spelling <rows>', 'POST the key 007 as new, although 7 was sent').choices(['new']))
     .addOption(new Option('--secrets <account>', secretsHelp).choices(['same']))
-    .addOption(new Option('--undone <what>', undoneHelp).choices(['send', 'keep']))
-    .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
     .option('--first <calls>', 'send at most this many calls; the rest show as rejected until a later run', wholeNumber)
     .option('--retry', 'send the failed rows again, although they are unchanged')
     .option(
@@ -62,7 +53,7 @@ export function runOptions(command: Command): Command {
     )
     .option('--again', 'send all rows again, even the POSTs that have succeeded')
     .option('--keep-going', "do not stop if the first 10 calls all fail, or wait for a follow rule's polls");
-  clientCommand(lineOptions(fileOptions(localOptions(command)))).addOption(
+  clientCommand(lineOptions(rowOptions(fileOptions(localOptions(command))))).addOption(
     new Option('--format <format>', 'form of the lines (default: by their content)').choices(['sluice', 'openai']),
   );
   return groupOptions(allowFileAfter(['--retry-held', '--held-done'], command));

@@ -30,7 +30,7 @@ import { inLookups } from '../../submission/receipts.ts';
 import { hasRows, type OwnKeys, type Submission } from '../../submission/submission.ts';
 import { batchName } from '../submission-options.ts';
 import { succeededRows, unknownLines } from './earlier-output.ts';
-import { confirmObjections, renewKeys } from './objections.ts';
+import { confirmObjections } from './objections.ts';
 import { isLocal, type RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
@@ -87,10 +87,7 @@ export async function planRun(
     signal,
   });
   const packedCalls = await packedCallsOf(planning, plan.sending());
-  await confirm({ ...planning, calls }, plan, packedCalls).catch(async (error: unknown) => {
-    await renewKeys(plan.objections, { ...planning, client: connection.client });
-    throw error;
-  });
+  await confirm({ ...planning, calls }, plan, packedCalls);
   // `local`: this process makes the calls itself, without a service. The user has agreed to go on, so a changed API
   // secret is accepted too.
   await connection.local?.secrets.accept();
@@ -168,7 +165,8 @@ async function compare(
     onEarlierAnswer: secrets?.noteAnswer,
     shownAtOut: out && planning.calls.kind === 'table' ? () => succeededRows(out, input, client, signal) : undefined,
   };
-  const calls = await prepareCalls({ client, calls: planning.calls, defaults, signal }, planOptions);
+  const preparation = { client, calls: planning.calls, defaults, signal };
+  const calls = await prepareCalls(preparation, { ...planOptions, definition: target.definition });
   output?.settle(calls.result);
   // Choose the idempotency keys. An item that went to another upstream before may need another key (own-keys.ts).
   const keys: OwnKeys = client

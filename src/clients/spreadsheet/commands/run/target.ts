@@ -16,6 +16,7 @@ import type { Local } from '../../../in-process/service/start-local.ts';
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../../library/index.ts';
 import { usualPatienceMs } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';
+import type { RepeatSettings } from '../../calls/row-ids.ts';
 import { hasPlaceholder } from '../../calls/template.ts';
 import { type Forecast, forecastOf } from '../../submission/dry-run.ts';
 import { isLocal, type RunOptions } from './options.ts';
@@ -33,6 +34,8 @@ export interface Target {
   readonly maskedHeaders: readonly string[];
   /** false: the rows are known not to travel together in bulk calls. */
   readonly mayPack: boolean;
+  /** undefined: a service has it. */
+  readonly definition?: RepeatSettings;
   /** Warnings about the options. They do not stop the run, even with `--strict`. */
   readonly warnings: readonly string[];
   /**
@@ -79,6 +82,7 @@ function localTarget(options: RunOptions): Target {
     path: plan.path ?? options.path,
     itemHeaders: header.filter((each) => hasPlaceholder(each)),
     maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
+    definition: plan.definition,
     mayPack: plan.definition.packs !== undefined,
     warnings: plan.warnings,
     async forecast(calls, defaults) {

@@ -14,8 +14,8 @@
  */
 
 import { parseJson } from '../../../../system/json/json-pointer.ts';
+import { matchPath } from '../../../../system/request/match-path.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
-import { matchPath } from '../../../model/definitions/path-pattern.ts';
 import type { ClaimedJob, JobRequest, Method } from '../../../model/jobs/job.ts';
 import { matchesBody } from '../conditions.ts';
 import { holdsPuts } from './rule-facts.ts';

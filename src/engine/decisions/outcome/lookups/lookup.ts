@@ -12,10 +12,10 @@
  */
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements } from '../../../../system/json/json-spans.ts';
+import { matchPath } from '../../../../system/request/match-path.ts';
 import { splitQuery } from '../../../../system/request/request-rules.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { type Lookup, placeholderPattern, queryPrefix } from '../../../model/definitions/lookup.ts';
-import { matchPath } from '../../../model/definitions/path-pattern.ts';
 import type { JobRequest } from '../../../model/jobs/job.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { answerUtf8, contentTypeOf } from '../answers/answer-text.ts';

@@ -5,7 +5,7 @@
  * An upstream has such patterns in `packs`, `lookups` and `resend_paths`. `fn.pack_entry_of` in
  * sql/jobs/pack-entries.sql matches the same paths.
  */
-import { splitQuery } from '../../../system/request/request-rules.ts';
+import { splitQuery } from './request-rules.ts';
 
 /** Returns what each `*` has matched. null: the path, without its query, does not match. */
 export function matchPath(pattern: string, path: string): string[] | null {

@@ -36,7 +36,7 @@ export async function prepareCalls(
   { name, again, updates, isLocal, definition }: Options = {},
 ): Promise<Calls> {
   await requireIds(calls, async () => definition ?? (client && readRepeatSettings(client, defaults.upstream!, signal)));
-  const read = await settleResult(calls, { client, upstream: defaults.upstream, name, again, updates, signal });
+  const read = await settleResult(calls, { client, name, again, updates, signal });
   const { labelledItems, order, objections } = read;
   if (labelledItems === undefined || client === undefined) return read;
   const labelled = { ...read, lines: labelledItems, items: labelledItems, order: undefined };

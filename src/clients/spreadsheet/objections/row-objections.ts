@@ -20,7 +20,7 @@ const [leastIdDigits, maxIdDigits] = [12, 40];
 /** A workbook keeps 15 digits of a number, and fills the rest with zeros. */
 const cutNumber = /^\d{15}0+$/;
 
-export function isRounded(cell: string): boolean {
+function isRounded(cell: string): boolean {
   const [, fraction = '', exponent] = scientific.exec(cell) ?? [];
   const digits = Number(exponent) + 1;
   return digits >= leastIdDigits && digits <= maxIdDigits && fraction.length + 1 < digits;

@@ -42,7 +42,8 @@ export interface ResultInput extends OwnColumns {
   readonly origin: 'same' | 'other' | 'unknown';
   /**
    * For a POST: several recorded runs may have written this header (run-record.ts), and some of them had another method
-   * or path (`operation`), or another host, upstream or account (`destination`).
+   * or path (`operation`), or another host, upstream or account (`destination`). Or the store has records, and none of
+   * them explains the table (`operation`).
    */
   readonly dispute?: 'operation' | 'destination' | undefined;
   /** The columns of an earlier `--add` that this run neither names nor sends. */

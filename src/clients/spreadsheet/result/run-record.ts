@@ -18,7 +18,7 @@ import { writtenNames } from '../table/write-table.ts';
 import { columnNames, usualColumns } from './added-cells.ts';
 import { type OwnColumns, type ResultInput, updatedColumns } from './own-columns.ts';
 
-interface RecordedOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
+export interface RecordedOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
   /** Whether the newest run that wrote a file of this name also fits its header. */
   readonly isNamed: boolean;
   /** Whether any record has this destination, method and path. */

@@ -24,16 +24,13 @@ import { type Objection, objectionSentence } from '../objections/objection.ts';
 import { inLookups } from '../submission/receipts.ts';
 import { comparedMethod } from '../submission/submission.ts';
 import { columnKey, type Table } from '../table/table.ts';
-import { firstOf, matchedJobs } from './matched-jobs.ts';
 import { type OwnColumns, possibleOwnColumns, type ResultInput } from './own-columns.ts';
-import { fillerOf, originOf } from './result-origin.ts';
-import { recordedOrigin } from './run-record.ts';
+import { type RecordedOrigin, recordedOrigin } from './run-record.ts';
 
 /** What is needed to ask the service about earlier runs. `again` and `updates` are `--again` and `--updates`. */
 export interface ResultSearch {
   /** undefined: there is no service to ask. */
   readonly client: SluiceClient | undefined;
-  readonly upstream: string | undefined;
   /** The name of the file, as its batch gets it. */
   readonly name?: string | undefined;
   readonly again?: boolean | undefined;
@@ -41,17 +38,8 @@ export interface ResultSearch {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface FoundOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
-  /** Whether `--add` or the user filled a column after the last state columns. undefined: that is not known. */
-  readonly fillerOf?: ((column: string) => 'add' | 'user' | undefined) | undefined;
-  /** A column of the earlier `--add` is missing, so one that seems to be the user's may be that column, renamed. */
-  readonly lacksAdded?: boolean;
-  readonly notes?: readonly Sentence[];
-}
-
 const otherName =
   'Warning: that run wrote this header under another file name. If this file is from elsewhere, its POSTs can be repeated.';
-const [lookedUpRows, jobsOfKeys] = [500, 5];
 
 /**
  * Returns the adjusted calls, or the same ones if the table is no result. `own` says where Sluice's own columns are. A
@@ -70,16 +58,19 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
     placeholders.some(({ column }) => columnKey(column) === columnKey(nameOf(at)));
   // Find out which run wrote the states: one with this method and path (`same`), another one, or an unknown one.
   // `dispute` is set if several different runs may have written them.
-  const read = async (client: SluiceClient) => {
-    const found = await findOrigin(table, own, options, { ...search, client });
-    return { ...found, sentWhole: again ? undefined : await sentWithOwnColumns(client, table, items, signal) };
-  };
+  const read = async (client: SluiceClient) => ({
+    ...(await findOrigin(table, own, options, { ...search, client })),
+    sentWhole: again ? undefined : await sentWithOwnColumns(client, table, items, signal),
+  });
   const found = await (client && read(client))?.catch(unlessForbidden);
-  const { origin: seen = own.origin, dispute } = found ?? {};
   // If the URL uses a column after the states, as in `/customers/{new_id}`, that value is probably from an earlier
   // answer. A call cannot use its own answer, so the states are about another call.
   const usesAnswer = own.hasStates && own.unnamed.some((at) => isIn(items.inUrl, at));
-  const origin = seen === 'unknown' && usesAnswer && !dispute ? 'other' : seen;
+  const seen = found?.origin ?? own.origin;
+  const origin = seen === 'unknown' && usesAnswer && !found?.dispute ? 'other' : seen;
+  // A store that records its runs should know this one, so the user must say whose states these are.
+  const isUnexplained = origin === 'unknown' && method === 'POST' && found?.hasRecords;
+  const dispute = found?.dispute ?? (isUnexplained ? 'operation' : undefined);
 
   // Decide about the unnamed columns. Those that an earlier `--add` of the same call has filled are left out of the
   // bodies. A column of unclear origin stays in them, and the run raises an objection to it.
@@ -108,7 +99,7 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
   const result = { ...resultInput(own, method, origin, again), dispute, addedEarlier };
   const notes = [
     ...originNotes(result, excerpt(nameOf(own.start))),
-    ...(found?.notes ?? []),
+    ...(found?.origin === 'other' && !found.isNamed && items.method === 'POST' ? [otherName] : []),
     ...leftOut.map(
       (name) =>
         sentence`The column ${excerpt(name)} came from an earlier ${option('--add')}. It is not sent, and stays as it is.`,
@@ -155,51 +146,31 @@ async function refuseChangedResult(
   }
 }
 
-/**
- * Finds the run that wrote the states. Each run stores a record of its output's name and header (run-record.ts), and
- * these records usually decide. Earlier releases stored none. So if no record fits the header, or the rows have jobs
- * that no record explains, this compares the cells with stored jobs (matched-jobs.ts).
- */
+/** Finds the run that wrote the states, by the records of outputs that runs store (run-record.ts). */
 async function findOrigin(
   table: Table,
   own: OwnColumns,
   options: CallOptions,
-  { client, upstream, name, signal }: ResultSearch & { readonly client: SluiceClient },
-): Promise<FoundOrigin> {
+  { client, name, signal }: ResultSearch & { readonly client: SluiceClient },
+): Promise<Partial<RecordedOrigin> & { readonly hasRecords?: boolean }> {
   if (!own.hasStates) return { origin: 'same' };
-  const { columns } = table;
   const records = await client.listRuns({ signal });
-  const recorded = recordedOrigin(records, { columns, own, name }, options);
-  const fits = recorded.fillerOf !== undefined;
-  if (recorded.isNamed || recorded.origin === 'same') return recorded;
-
+  const recorded = recordedOrigin(records, { columns: table.columns, own, name }, options);
   const items = new RowItems(options);
-  const { method } = items;
-  const mayRepeat = recorded.origin === 'other' && method === 'POST';
-  const byHeader = { ...recorded, notes: mayRepeat ? [otherName] : [] };
-  const receipts = await firstReceipts(client, table, items, signal);
-  const jobIds = receipts.flatMap((each) => (each.state === 'unknown_key' ? [] : each.job_id)).slice(0, jobsOfKeys);
-  const hasUnrecordedCalls = jobIds.length > 0 && !recorded.hasRun;
-  if (fits && !hasUnrecordedCalls) return byHeader;
-
-  const operation = {
-    method,
-    path: options.path ?? options.defaultPath!,
-    upstream,
-    partitionKey: options.partitionKey,
-  };
-  const matched = await matchedJobs(table, own, { client, signal, jobIds });
-  const { origin, jobs } = await originOf(matched, own, operation, async ({ job }) => {
-    return (await client.getBatch(job.batch_id, { signal })).name === (name ?? null);
-  });
-  if (origin === 'unknown' || (fits && origin === 'other')) return byHeader;
-  return { origin, fillerOf: (column) => fillerOf(columns.indexOf(column), column, jobs) };
+  // Only the header points to another run. If the rows have these POSTs too, a run without a record may be the author.
+  const isDoubtful = recorded.origin === 'other' && !recorded.isNamed && !recorded.hasRun && items.method === 'POST';
+  if (isDoubtful && (await firstReceipts(client, table, items, signal)).some(({ state }) => state !== 'unknown_key'))
+    return { origin: 'unknown', dispute: 'operation' };
+  return { ...recorded, hasRecords: records.length > 0 };
 }
 
 /** Asks the service for the receipt of the idempotency key of each of the first 500 rows. */
 async function firstReceipts(client: SluiceClient, table: CallTable, items: RowItems, signal: AbortSignal | undefined) {
-  const keys = (await firstOf(keysOf(table, items), lookedUpRows)).map(({ key }) => key);
-  return keys.length === 0 ? [] : client.lookUpReceipts(keys, { signal });
+  for await (const group of inLookups(keysOf(table, items))) {
+    const keys = group.map(({ key }) => key);
+    return client.lookUpReceipts(keys, { signal });
+  }
+  return [];
 }
 
 /**

@@ -180,7 +180,8 @@ t.test('a result whose calls are unknown repeats no POST and loses no id', async
   await save('r', `${kept}Alan,failed,422,no,\n`);
   const patched = await run('r', 'patched', { method: 'PATCH', path: '/c/{who}' });
   t.match(patched.output, /\nGrace,succeeded,201,,old-7,succeeded,200,,api/);
-  const { sent, output } = await run('r', 'r');
+  await t.rejects(run('r', 'r', { strict: true }), /row 2: .* another method or path/);
+  const { sent, output } = await run('r', 'r', { yes: true });
   t.same([sent, output], [['POST /c {"who":"Alan"}'], `${kept}Alan,succeeded,200,,${upstream}-3\n`]);
 });
 
@@ -195,20 +196,17 @@ t.test('a result with another word as a state, or with moved columns, repeats no
   t.equal((await run('r', 'out', { again: true, yes: true })).sent.length, 2);
 });
 
-t.test('without records, another path is sent also if the first calls used only one cell', async (t) => {
-  const { run: recorded, save } = await setup(t);
-  const run: typeof recorded = (...given) => recorded(...given).finally(forgetRuns);
-  await save('in', 'id,city\n41,Oslo\n42,Rome\n');
-  await run('in', 'a', { path: '/c/{id}/open', body: '{}' });
-  const { sent } = await run('a', 'b', { path: '/c/{id}/greet', body: '{}' });
-  t.same(sent, ['POST /c/41/greet {}', 'POST /c/42/greet {}']);
-
-  await save('in', 'email\nkay@example.com\nlin@example.com\n');
-  await save('a', (await run('in', 'first')).output.replace(/lin@.*\n/, ''));
-  t.same((await run('a', 'c', { path: '/greet' })).sent, ['POST /greet {"email":"kay@example.com"}']);
-
-  await save('a', 'id,city,state,status,message\n41,Bern,succeeded,200,\n');
-  t.same((await run('a', 'd', { path: '/orders' })).sent, [], 'a small id alone can be chance');
+t.test('a result that no record explains raises an objection, unless its calls are known', async (t) => {
+  const { run, save } = await setup(t, { strict: true, keyColumn: 'id' });
+  await save('in', 'id,city\n41,Oslo\n42,bad\n');
+  const { output } = await run('in', 'a');
+  await forgetRuns();
+  await save('other', 'id,text\n43,unrelated\n');
+  await run('other', 'b', classify);
+  await t.rejects(run('a', 'c', { path: '/orders' }), /row 2: .* another method or path/);
+  await save('a', output.replace('bad', 'Rome'));
+  t.same((await run('a', 'a')).sent, ['POST /c {"id":"42","city":"Rome"}']);
+  t.equal((await run('a', 'c', { path: '/orders', again: true })).sent.length, 2);
 });
 
 t.test('a new row that was copied with the state of another raises an objection', async (t) => {

@@ -40,12 +40,16 @@ export function askAboutCalls(
 }
 
 function askAbout(call: NamedCall, noun: string): Words {
-  const { key, label, method, path } = call;
-  const name = piece('item', JSON.stringify(key) + (label ? ` (${JSON.stringify(label)})` : ''), key);
+  const { key, method, path } = call;
+  const name = nameOf(call);
   const request = path !== null && words`, ${piece('quote', `${method} ${path}`)},`;
   const gotKey = call.sentOutboundKey && outboundKey(call) === key;
   return say(
     words`Check at the API whether the ${noun} for ${name}${request} has taken effect.`,
     gotKey && words`Search the API for its data, or for the idempotency key ${piece('quote', JSON.stringify(key))}.`,
   );
+}
+
+export function nameOf({ key, label }: NamedCall): Words {
+  return piece('item', JSON.stringify(key) + (label ? ` (${JSON.stringify(label)})` : ''), key);
 }

@@ -13,7 +13,7 @@ import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upl
 import { describeHoldRule, describeRisk } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
-import { askAboutCalls } from './question.ts';
+import { askAboutCalls, nameOf } from './question.ts';
 import { adviceOnRefusal } from './refusal.ts';
 import { asksIfWanted, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
 import { item, type Part, piece, pollOf, say, type Words, words } from './say.ts';
@@ -97,14 +97,18 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
   }
 }
 
-function describeOvertaken({ key, state, proof, isInDoubt }: JobFacts, { jobs, inDoubt }: Scope): Words {
+function describeOvertaken({ key, call, state, proof, isInDoubt }: JobFacts, { jobs, inDoubt }: Scope): Words {
   const isUnapplied = proof?.is === 'no_effect' && !isInDoubt && inDoubt === 0;
-  const calls = jobs > 1 ? words`These calls, such as ${item(key)}, were` : words`The call for ${item(key)} was`;
+  const isRow = /^row-[\da-f]{32}/.test(key);
+  const name = isRow ? nameOf({ ...call, key }) : item(key);
+  const calls = jobs > 1 ? words`These calls, such as ${name}, were` : words`The call for ${name} was`;
+  // The other rows of their table may be outdated, and would overwrite newer values.
+  const table = piece('table', `send a table with only ${jobs > 1 ? 'these rows' : 'that row'}`);
   return say(
     isUnapplied && words`${calls} not applied.`,
     'A retry is refused, because it could undo the later job of the same ordering key that has overtaken it.',
-    state === 'failed' && isUnapplied && /^row-[\da-f]{32}/.test(key)
-      ? words`If the values are still current, ${piece('table', 'send its table again')}, which sends the row anew.`
+    state === 'failed' && isUnapplied && isRow
+      ? words`If the values are still current, ${table}.`
       : `${isUnapplied ? 'Submit' : 'Check at the API first, and submit'} what is still missing, with current values, under a new key and without "replaces".`,
     'Do so only once, because this advice stays.',
   );

@@ -54,6 +54,12 @@ const again = { hasFailedAgain: true };
 const held = (reason: string) => ({ state: 'held' as const, reason });
 const replaced = (result: JobFacts['last']['result']) => ({ last: { jobId: 'N', batchId: 'C', result } });
 
+const overtakenRow = {
+  closed: 'overtaken',
+  key: `row-${'0'.repeat(32)}`,
+  call: { ...failed.call, label: 'row 2: mug' },
+} as const;
+
 const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string, words: RegExp][] = [
   ['refused', refused, 1, 'correct', /^Fix the cause.*"replaces":"a\/b&c'"\. POST \S+jobs\/J\/retry$/],
   ['refused', refused, 30, 'correct', /batches\/B\/retry \{"filter":\{"like_job":"J","in_doubt":false\}\}$/],
@@ -109,7 +115,8 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
     'none',
     /^A retry is refused.*overtaken.*may have taken effect\.$/,
   ],
-  ['overtaken row', { closed: 'overtaken', key: `row-${'0'.repeat(32)}` }, 1, 'none', /send its table again/],
+  ['overtaken row', overtakenRow, 1, 'none', /\("row 2: mug"\) was not applied.*send a table with only that row\./],
+  ['overtaken rows', overtakenRow, 3, 'none', /\("row 2: mug"\), were not applied.*a table with only these rows\./],
   ['replaced', replaced('open'), 1, 'see_replacement', /GET \/v1\/batches\/C /],
   ['not corrected', replaced('unsent'), 1, 'correction_unsent', /not sent.*poll the new batch/],
   ['deleted', replaced('deleted'), 1, 'none', /no longer keeps/],

@@ -75,8 +75,9 @@ export async function* followAnswers(
     const indexes = [...positions.keys()];
     const range = { after: Math.max(after, indexes[0]! - 1), until: indexes.at(-1)!, indexes };
     for await (const answers of readAnswers(deps.database, batchId, { ...filter, ...range })) {
-      // If a person has retried a job in the meantime, its answer follows when it ends.
-      const stillEnded = answers.filter(({ state: now }) => now !== null && isEnded(now));
+      // If a person has retried a job in the meantime, its answer follows when it ends. The end of a row's
+      // replacement is no event of this batch, so that row comes now.
+      const stillEnded = answers.filter(({ state: now, lastReplacement }) => lastReplacement || (now && isEnded(now)));
       yield stillEnded.map((answer) => ({ answer, position: positions.get(answer.index)! }));
     }
   }

@@ -68,6 +68,23 @@ const answerRows = `
                       where x.job_id = done.job_id and x.number = attempt.number and not attempt.lacks_answer offset 0) long on true
   left join lateral (select * from sluice.receipts x where x.job_id = done.job_id and done.evidence = 'receipt' offset 0) receipt on true`;
 
+/**
+ * Finds the last replacement of the job of item `i`, if that job stands for a row of a table: it has a row's key, or
+ * replaces such a job. A row's call is its last replacement, whereas a program expects the job of its own key.
+ */
+const replacementOfRow = `
+  left join lateral (
+    select ${fn}.describe_replacement(d.replaced_by) as last from sluice.done_jobs d
+     where d.job_id = i.job_id and d.replaced_by is not null and d.reason <> 'superseded' and exists (
+       with recursive chain (job_id, key) as (
+         select d.job_id, i.idempotency_key::text
+         union
+         select x.job_id, (select j.idempotency_key::text from sluice.jobs j where j.id = x.job_id) from chain c
+          cross join lateral (select y.job_id from sluice.done_jobs y
+                               where y.replaced_by = c.job_id and y.reason <> 'superseded' offset 0) x)
+       select from chain c where c.key ~ '^row-[0-9a-f]{32}') offset 0) of_row on true
+  cross join lateral (select coalesce((of_row.last ->> 'job_id')::uuid, i.job_id) as id offset 0) shown`;
+
 /** The responses for accepted and duplicate items, in order, in groups. */
 export async function* readAnswers(
   database: Database,
@@ -76,9 +93,9 @@ export async function* readAnswers(
 ): AsyncGenerator<StoredAnswer[], void> {
   const rows = await database.query<Row>(
     `select s.* from (
-       select i.index, i.idempotency_key as key, i.job_id as "jobId", ${lastTry}, ${columns},
-              ${fn}.describe_replacement(${replacedByOfRows}) as "lastReplacement"
-         from sluice.batch_items i ${jobRows('i.job_id')} ${answerRows}
+       select i.index, i.idempotency_key as key, shown.id as "jobId", ${lastTry}, ${columns},
+              coalesce(of_row.last, ${fn}.describe_replacement(${replacedByOfRows})) as "lastReplacement"
+         from sluice.batch_items i ${replacementOfRow} ${jobRows('shown.id')} ${answerRows}
         where i.batch_id = $1 and i.index > $2 and i.index <= $3 and i.verdict in ('accepted', 'duplicate')
           and ($4::int[] is null or i.index = any ($4))) s
       where ($5::text is null or s.state = $5) and ($6::int is null or s.status = $6)

@@ -8,7 +8,7 @@ import { jobState, lastReplacementSchema, metadataSchema, suspectSchema } from '
 export const answerSchema = z.object({
   index: z.number().int().describe('Position of the item in the batch, from 0'),
   idempotency_key: z.string().nullable().describe('The key that identifies the call; null: none'),
-  job_id: z.uuid().describe('Id of the job'),
+  job_id: z.uuid().describe('Id of the job; for a row of a table, its last replacement'),
   state: jobState.nullable().describe('State of the job as it is now; null: it was deleted'),
   reason: z.string().nullable().describe('The reason for the state; null: none'),
   status: z.number().int().nullable().describe('HTTP status of the response that ended the job; null: none did'),

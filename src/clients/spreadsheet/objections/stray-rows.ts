@@ -6,7 +6,7 @@
  * and the last rows without a value, and rows with a sum of the numbers above them. All other rows are records.
  * Skipping a row on a guess could lose a real call, so the user decides. broken-rows.ts finds the pieces of a record.
  *
- * In a table of one or two columns, a footer can have too few signs, and pass unnoticed.
+ * In a table of one or two columns, a footer can have too few signs. It is noticed only if it counts the rows above it.
  */
 import { excerpt } from '../../../system/text-file/file-error.ts';
 import { sentence, wording } from '../../../system/text-file/sentence.ts';
@@ -27,12 +27,20 @@ interface Shape {
   readonly kinds: readonly Kind[];
   /** The signs that the row is the table's total, if it is below all records. undefined: it has no sum. */
   readonly sumSigns: number | undefined;
+  /** The form in which its only cell states the number of rows above it. undefined: it does not. */
+  readonly countForm: RegExp | undefined;
 }
 
 /** A survey's export has three headers, and a report's footer can fill a page. */
 const [maxTopRows, maxBottomRows] = [3, 20];
 /** Subtotals stay in memory until the end. So many are enough for an objection. */
 const maxSubtotals = 1_000;
+/** A number with words, in any language: `(3 rows)`, `3 rows selected.` and `Rows: 3`. */
+const countForms = [
+  /^\((?=.*\p{L})\D*(\d[\d.,]{0,12})[^)]*\)$/u,
+  /^(\d[\d.,]*)\s*(?<=\s|(?=\P{ASCII}))\p{L}/u,
+  /^\D+[:：]\s*(\d[\d.,]*)$/,
+];
 
 export class StrayRows {
   /** `kinds` has the kinds of the records' cells. */
@@ -42,7 +50,10 @@ export class StrayRows {
   /** The first and the latest rows. */
   readonly #edges: Shape[] = [];
   readonly #subtotals: Shape[] = [];
+  /** How many rows begin with a cell of each form. In a column of streets, `3 Main St` is no count. */
+  readonly #formUses = new Map<RegExp, number>();
   #rows = 0;
+  #ruledLines = 0;
   #records = 0;
   #hasShortRecord = false;
 
@@ -58,7 +69,8 @@ export class StrayRows {
   look(row: Row): void {
     const kinds = this.#columns.map(({ at }) => kindOf(row.cells[at]!));
     this.#broken.look(row, this.#rows);
-    const shape = { index: this.#rows++, row, kinds, sumSigns: this.#sums.add(row.cells) };
+    const countForm = this.#countFormOf(row, kinds);
+    const shape = { index: this.#rows++, row, kinds, sumSigns: this.#sums.add(row.cells), countForm };
     if (this.#edges.push(shape) <= maxTopRows + maxBottomRows) return;
     const inner = this.#edges.splice(maxTopRows, 1)[0]!;
     if (inner.sumSigns === undefined) this.#addRecord(inner);
@@ -75,9 +87,14 @@ export class StrayRows {
     const last = edges.findLastIndex((shape) => !isSuspect(shape));
     const isRecord = (shape: Shape, at: number) => at >= first && at <= last && shape.sumSigns === undefined;
     for (const shape of edges.filter(isRecord)) this.#addRecord(shape);
+    // A count is the last row. Only the form in parentheses is rare enough to have more lines below it.
+    const footer = edges.findIndex(
+      ({ countForm: form }, at) => form && this.#formUses.get(form) === 1 && (form === countForms[0] || !edges[at + 1]),
+    );
+    const isFooter = (at: number) => footer !== -1 && at >= footer;
     const strays = [
       ...this.#subtotals.filter((shape) => this.#isStray(shape, false)),
-      ...edges.filter((shape, at) => !isRecord(shape, at) && this.#isStray(shape, at > last)),
+      ...edges.filter((shape, at) => isFooter(at) || (!isRecord(shape, at) && this.#isStray(shape, at > last))),
     ].sort((one, other) => one.index - other.index);
     const among = (isSent: (index: number) => boolean) => objectTo(strays.filter(({ index }) => isSent(index)));
     const lastKinds = this.#columns.at(-1)?.kinds;
@@ -86,6 +103,17 @@ export class StrayRows {
       ...objectTo(strays).map((objection): Objection => ({ ...objection, among, isStray: true })),
       ...this.#broken.objections(new Set(strays.map(({ index }) => index)), endsInValue),
     ];
+  }
+
+  #countFormOf({ cells }: Row, kinds: readonly Kind[]): RegExp | undefined {
+    const filled = this.#columns.filter((_, nth) => kinds[nth] !== 'empty');
+    if (filled.length === 0) this.#ruledLines += 1;
+    const cell = cells[filled[0]?.at ?? -1]?.trim() ?? '';
+    const form = countForms.find((each) => each.test(cell));
+    if (form === undefined) return undefined;
+    this.#formUses.set(form, (this.#formUses.get(form) ?? 0) + 1);
+    const count = Number(form.exec(cell)![1]!.replace(/\D/g, ''));
+    return filled.length === 1 && count === this.#rows - this.#ruledLines ? form : undefined;
   }
 
   #addRecord({ kinds, row }: Shape): void {

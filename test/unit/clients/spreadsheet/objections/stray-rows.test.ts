@@ -121,3 +121,41 @@ t.test('a first sheet that lists the other sheets needs --sheet, however wide it
     t.equal(await refusal(await workbook({ Sales, North: Data, South: Data }), post), 'accepted', regions.join());
   }
 });
+
+t.test('a count of the rows raises an objection, also in a table of one or two columns', async (t) => {
+  // cspell:ignore Razem Stück Zeilen lignes строки satır שורות Anzahl
+  const footers = [
+    '(3 rows)',
+    '(3 Zeilen)',
+    '(3 lignes)',
+    '(3 строки)',
+    '(3 satır)',
+    '(3 行)',
+    '(3개 행)',
+    '(שורות 3)',
+  ];
+  const tables = [
+    'email\nada@example.com\nbo@example.com\ncy@example.com\n',
+    'id\n1\n2\n3\n',
+    'name|city\nAda|Rome\nBo|Oslo\nCy|Bern\n',
+    'name,amount\nAda,10\nBo,\nCy,7\n',
+  ];
+  for (const table of tables) {
+    for (const footer of [...footers, '3 rows selected.', 'Anzahl: 3'])
+      t.same(await rowsIn(`${table}${footer}\n`), [5], `${table.slice(0, 6)} ${footer}`);
+  }
+  t.same(await rowsIn('street\n12 Main St\n(1 row)\n'), [3]);
+  t.same(await rowsIn('name\nAda\nBo\n(2 rows)\nTime: 0.4 ms\n'), [4, 5]);
+  t.same(await rowsIn(`name\n${'Ada\n'.repeat(1_200)}(1.200 rows)\n`), [1_202]);
+  for (const file of [
+    'street\n12 Main St\n7 High St\n2 Park Lane\n',
+    'id\n7\n9\n2\n',
+    'room\nHall\nAttic\nRoom 2\n',
+    'film\nUp\nHer\n12 Monkeys\n',
+    'film\nUp\nHer\n2 Guns\nJaws\n',
+    'film,note\nUp,good\nHer,fine\n2 Guns,loud\n',
+    'email\nada@example.com\n1st@example.com\n',
+  ]) {
+    t.same(await rowsIn(file), [], file);
+  }
+});

@@ -13,7 +13,7 @@ import { exitCodes } from '../commands/run-client-command.ts';
 import { membersOf } from '../spreadsheet/json/json-object.ts';
 import { requestLines } from '../spreadsheet/submission/dry-run.ts';
 import { firstOf } from './guards.ts';
-import { differenceLines, type MemberDifference, sumDifferences } from './list/differences.ts';
+import { differenceLines, type MemberDifference, sumDifferences, uncheckableLines } from './list/differences.ts';
 import type { List } from './list/list.ts';
 import { plannedAction } from './next-step.ts';
 import type { SyncOptions } from './options.ts';
@@ -69,6 +69,7 @@ export function planOf(run: Run): Report & { readonly changesById: boolean } {
     notes.push(
       `Warning: some updates leave out ${[...leftOut].slice(0, maxMembersShown).map(quoted).join(', ')}, so the API may keep the old values. To clear a value, send null or an empty text, for example with --empty null.`,
     );
+  if (list) notes.push(...uncheckableLines(list, source));
   const differences = list && options.dryRun ? sumDifferences(updated, list, source) : [];
   const json = { plan, requests, ...listMembers(list, differences) };
   // `isCreatePartial`: a create lacks some columns, so an update follows it.

@@ -7,7 +7,7 @@ import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
 import type { Source } from '../source.ts';
 import type { List } from './list.ts';
-import { findLackedMembers } from './listed-members.ts';
+import { fill, fillAt, findLackedMembers } from './listed-members.ts';
 
 export interface MemberDifference {
   readonly member: string;
@@ -50,6 +50,18 @@ export function differenceLines(members: readonly MemberDifference[], list?: Lis
     const step = list === undefined ? '' : `. ${stepFor(difference, list)}`;
     return `${member} differs in ${counted(records, 'record')}, such as ${quoted(example.key)}: ${origin} has ${example.file}, and the API ${example.api}${step}`;
   });
+}
+
+/** If no record has `admin`, the API may omit each `false`, or may hide a `true`. An update would prove neither. */
+export function uncheckableLines({ records }: List, { members }: Source): string[] {
+  return findLackedMembers(records, members)
+    .flatMap((pointer) => {
+      const place = members.placeOf(pointer)!;
+      const count = records.filter((record) => fillAt(record, place) === fill.assumed).length;
+      if (count === 0) return [];
+      return `Warning: the member ${quoted(pointer)} could not be checked in ${counted(count, 'record')}. The file has 0, false or an empty value there, and no listed record has that member. If the API hides it, let --list show it, or add ${uncheckedOption(pointer)}.`;
+    })
+    .slice(0, maxLines);
 }
 
 function stepFor({ member, origin, isLacked }: MemberDifference, list: List): string {

@@ -46,7 +46,13 @@ const dateOrMidnight = /^(\d{4}-\d\d-\d\d)(?:[T ]00:00(?::00(?:[.,]0+)?)?(?:Z|[-
 /** Beside the words of `{column:boolean}`. */
 const shortBooleans = { true: ['t', 'y', 'on'], false: ['f', 'n', 'off'] };
 
-export function compareValues(body: Json, record: JsonObject, { key, keyPointer, unchecked }: Exclusions): Comparison {
+/** @param assumed gets the pointers of the members that count as equal only because the record lacks them */
+export function compareValues(
+  body: Json,
+  record: JsonObject,
+  { key, keyPointer, unchecked }: Exclusions,
+  assumed?: string[],
+): Comparison {
   const { inside, wrapper } = unwrap(body, record);
   // The pointers of `--unchecked`. The order in a list does not count, so `/tags/0` also stands for `/tags/*`.
   const left = new Set(unchecked.flatMap((pointer) => [pointer, pointer.replace(/\/\d+(?=\/|$)/g, '/*')]));
@@ -61,7 +67,10 @@ export function compareValues(body: Json, record: JsonObject, { key, keyPointer,
     const isUnchecked =
       left.size > 0 && ['', wrapper.replace(/\/\*$/, ''), wrapper].some((start) => left.has(start + pointer));
     hasUnchecked ||= isUnchecked && !isKey;
-    return isKey || isUnchecked;
+    if (isKey || isUnchecked) return true;
+    if (listed === undefined && !isObject(sent) && isEqual(sent, listed, pointer, skips))
+      assumed?.push(wrapper + pointer);
+    return false;
   };
   const differences: Difference[] = [];
   const compare = (sent: Json, listed: Listed, pointer: string): void => {

@@ -9,10 +9,11 @@ import { isBlank } from './equal-values.ts';
 import { isObject, type Json, type JsonObject } from './exact-json.ts';
 import type { ListedRecord } from './match-keys.ts';
 
-export const fill = { missing: '-', blank: 'b', filled: 'f', dated: 'd' } as const;
+/** `assumed`: the member is missing, and the row sends `0`, `false` or an empty value, which many APIs omit. */
+export const fill = { missing: '-', assumed: 'a', blank: 'b', filled: 'f', dated: 'd' } as const;
 
 /** One letter of `fill` at the place of each member. A run keeps that for each record, so it must be small. */
-export function fillsOf(record: JsonObject, wrapper: string, members: Members): string {
+export function fillsOf(record: JsonObject, wrapper: string, members: Members, assumed: string[] = []): string {
   const fills: string[] = [];
   const look = (value: Json, pointer: string): void => {
     const place = members.placeOf(pointer);
@@ -23,6 +24,7 @@ export function fillsOf(record: JsonObject, wrapper: string, members: Members): 
     else if (isObject(value)) for (const name in value) look(value[name]!, pointerTo(pointer, name));
   };
   look(record, wrapper);
+  for (const place of assumed.flatMap((pointer) => members.placeOf(pointer) ?? [])) fills[place] ??= fill.assumed;
   return Array.from(fills, (each) => each ?? fill.missing).join('');
 }
 
@@ -32,5 +34,6 @@ export function fillAt({ fills }: ListedRecord, place: number): string {
 
 /** The members of the file's updates that no listed record has, with their wrapper. */
 export function findLackedMembers(records: readonly ListedRecord[], members: Members): string[] {
-  return members.pointers().filter((_, place) => records.every((record) => fillAt(record, place) === fill.missing));
+  const lacks = (letter: string): boolean => letter === fill.missing || letter === fill.assumed;
+  return members.pointers().filter((_, place) => records.every((record) => lacks(fillAt(record, place))));
 }

@@ -58,8 +58,9 @@ export function toListed(record: JsonObject, { source, ledger, requests, options
   if (id !== undefined && !requests.isId(id, rowKey))
     throw new ListError('options', `the id ${quoted(id)} of ${quoted(rowKey)} does not fit into a call. Check --id.`);
   const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
-  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked });
-  return { key, id, isMatchedById, comparison, fills: fillsOf(record, comparison.wrapper, source.members) };
+  const assumed: string[] = [];
+  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked }, assumed);
+  return { key, id, isMatchedById, comparison, fills: fillsOf(record, comparison.wrapper, source.members, assumed) };
 }
 
 /** The update body of the first row. It is cached, because the file does not change during a run. */

@@ -169,3 +169,17 @@ t.test('a file of up to ten rows may leave a column empty', async (t) => {
   const flags = ['--max-missing', '10', '--dry-run'];
   t.equal((await run(write('sku,price,phone\np0,2,\n'), { flags })).code, 0);
 });
+
+t.test('a 0, false or empty value that no listed record has is reported as not checked, and not sent', async (t) => {
+  const { shop, list, file, night } = await withProducts(t, 2, { admin: true });
+  list.view = (records) => records.map(({ admin, ...each }) => each);
+  const warning = /"\/admin" could not be checked in 2 records/;
+  const first = await night(file('admin', ['false', '0']), 0, [], {}, isNew);
+  t.match(first.stderr, containing(warning));
+  const path = file('admin', ['false', '0']);
+  t.match((await night(path, 0, [])).stderr, containing(warning), 'in each run');
+  t.notMatch((await night(path, 0, [], {}, { flags: ['--unchecked', '/admin'] })).stderr, /not be checked/);
+  shop.add({ sku: 'other', price: 1, ...{ admin: true } });
+  list.view = (records) => records.map(({ admin, ...each }) => (each.sku === 'other' ? { ...each, admin } : each));
+  t.notMatch((await night(path, 0, [])).stderr, /not be checked/, 'the API omits only false');
+});

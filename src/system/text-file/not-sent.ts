@@ -110,7 +110,7 @@ export function plannedEntry(key: string | null): PlannedEntry | undefined {
   // The row needs no call: the input shows it as succeeded (`kept`), or the user has said so with `--held-done`.
   if (why === 'kept' || why === 'done') return { state: 'succeeded', reason: why, message: '' };
   if (!Object.hasOwn(storedWords, why)) return undefined;
-  const { state, cause, remedy } = storedWords[why]!;
-  const reason = state === 'held' ? 'replaced_outcome_unknown' : 'cannot_replace';
+  const { state, cause, remedy, isEdit } = storedWords[why]!;
+  const reason = state === 'held' ? 'replaced_outcome_unknown' : isEdit ? 'cannot_replace' : 'not_sent';
   return { state, reason, message: `not sent, because ${textOf(cause)}`, remedy };
 }

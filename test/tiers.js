@@ -42,7 +42,7 @@ export const tiers = {
     ...filesIn('system/simulation', 'simulation evidence/evidence'),
     ...filesIn('system/upgrade', 'replicas stored-data'),
   ],
-  release: ['system'],
+  release: ['system', ...filesIn('e2e/clients/spreadsheet/commands', 'dry-run')],
 };
 
 /** undefined: no command would run this file. */

@@ -95,7 +95,8 @@ async function countWork(
 }
 
 /**
- * The valid jobs, one for each key. An item that lacks the id that its bulk endpoint needs is added to `rejections`.
+ * The valid jobs, one for each key. An item is added to `rejections` if it lacks the id that its bulk endpoint needs,
+ * or if it conflicts with an earlier item.
  */
 async function* distinctJobs(calls: Calls, defaults: LineDefaults, rejections: Rejections, rules: Rules) {
   const context = itemContext(defaults);
@@ -112,8 +113,13 @@ async function* distinctJobs(calls: Calls, defaults: LineDefaults, rejections: R
       rejections.add(index, [issue]);
       continue;
     }
-    const known = keys.size;
-    keys.set(hashOf(job.key));
-    if (keys.size > known) yield { ...job, costs };
+    // The index has room for 32 bits of the request's hash.
+    const [key, request] = [hashOf(job.key), hashOf(job.fingerprint) >>> 0];
+    const known = keys.get(key);
+    if (known === undefined) {
+      keys.set(key, request);
+      yield { ...job, costs };
+    } else if (known !== request)
+      rejections.add(index, [{ message: 'an earlier line has its key and another request' }]);
   }
 }

@@ -94,7 +94,7 @@ export async function runFile(
   const isWhole = 'kind' in input;
   const isInPlace = !!options.out && (await checkOutput(file, options.out, isWhole && input.result !== undefined));
   const planning = isWhole ? { file, calls: input, defaults, target, options, view, signal } : undefined;
-  if (planning !== undefined && options.dryRun) return { exitCode: exitCodes.ok, result: await dryRun(planning) };
+  if (planning !== undefined && options.dryRun) return dryRun(planning);
   const out = options.out!;
   const calls = isWhole ? input : callsOfPipe(input);
   const output = await openOutput(out, calls, options.add ?? [], view.say, isInPlace);

@@ -18,11 +18,13 @@ import {
   UsageError,
 } from '../../commands/run-client-command.ts';
 import { invalidItems } from '../../in-process/items.ts';
-import type { LineDefaults } from '../../library/index.ts';
+import type { LineDefaults, Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
+import { unlessUnreadable } from '../expected-errors.ts';
 import { withholdLostFilters } from '../objections/lost-filters.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
+import { withoutKnownKeys } from '../submission/known-keys.ts';
 import type { Submission } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCallsOrPipe, type RowFlags, rowOptions } from './open-calls.ts';
@@ -93,7 +95,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
         'kind' in read
           ? await checkFile(batchName(file), { ...target, calls: read }, options, view.say)
           : { input: read, plan: unplanned(read, target.defaults) };
-      if (options.dryRun && 'kind' in input) return printDryRun({ ...target, calls: input }, options);
+      if (options.dryRun && 'kind' in input) return printDryRun({ ...target, calls: input }, plan.lines, options);
       upload = new SubmitUpload({ ...target, file, input, options, plan, view });
       await upload.send();
       const batchId = upload.submission.batchId as string;
@@ -117,7 +119,7 @@ async function checkFile(
   say: (line: string) => void,
 ) {
   // A dry run also works without a service.
-  const client = options.dryRun ? undefined : read.client;
+  const client = options.dryRun && !(await canRead(read)) ? undefined : read.client;
   const calls = withholdLostFilters(await prepareCalls({ ...read, client }, { name, updates: options.updates }));
   const plan = client ? await planSubmit({ ...read, calls }, { ...options, name }) : unplanned(calls, read.defaults);
   const objections = [...objectionsToFile(calls, plan), ...plan.objections];
@@ -125,10 +127,17 @@ async function checkFile(
   return { input: calls, plan };
 }
 
-async function printDryRun({ client, calls, defaults, signal }: Submission, options: SubmitOptions): Promise<number> {
-  const forecast = await forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal);
-  print(await dryRunLines(calls, { ...options, target: options.upstream ?? '', ...forecast }));
-  return exitCodes.ok;
+async function canRead({ client, signal }: Submission): Promise<boolean> {
+  const request = { query: { limit: 1 }, signal, member: 'items' };
+  return (await client.call('GET', '/v1/batches', request).catch(unlessUnreadable)) !== undefined;
+}
+
+async function printDryRun(submission: Submission, lines: Lines, options: SubmitOptions): Promise<number> {
+  const { client, defaults, signal } = submission;
+  const { sending, notes, hasConflicts } = await withoutKnownKeys(submission, lines);
+  const forecast = await forecastOf(sending, client, defaults, await invalidItems(sending, defaults), signal);
+  print(await dryRunLines(sending, { ...options, target: options.upstream ?? '', notes, ...forecast }));
+  return hasConflicts || forecast.rejected?.includes(1) ? exitCodes.notAll : exitCodes.ok;
 }
 
 /** Throws a UsageError if every item would be rejected for the lack of an upstream. */

@@ -36,13 +36,15 @@ export interface DryRunOptions extends Forecast {
   readonly path?: string | undefined;
   /** Headers that are not in the items, as the user typed them. */
   readonly headers?: readonly string[] | undefined;
+  /** About the lines that make no call. */
+  readonly notes?: readonly string[] | undefined;
 }
 
 const maxShown = 5;
 /** In characters, for a path or a body. */
 const maxLength = 2_000;
 /** A JSON batch has at most 10,000 items and 16 MiB, and a character has at most three bytes. */
-const [sampleItems, sampleLength] = [10_000, 5_000_000];
+export const [sampleItems, sampleLength] = [10_000, 5_000_000];
 const credentialName = /auth|token|key|secret|pass|cookie|credential|signature|session/i;
 
 export async function firstRequestLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
@@ -74,6 +76,7 @@ export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise
   const warnings = (options.warnings ?? []).map((warning) => `Warning: ${warning}`);
   return [
     ...lines,
+    ...(options.notes ?? []),
     ...(options.reasons ?? []),
     ...warnings,
     `${[count, ...refused, ...(total === 0 ? [] : [time])].join('; ')}. Nothing was sent.`,
@@ -98,7 +101,7 @@ export async function callsWithout(calls: Calls, rejected: Uint8Array | undefine
 export async function forecastOf(
   calls: Calls,
   client: SluiceClient,
-  { derive_keys, correlation_id: _id, ...defaults }: LineDefaults,
+  defaults: LineDefaults,
   rejections: Rejections,
   signal?: AbortSignal,
 ): Promise<Forecast> {
@@ -114,11 +117,8 @@ export async function forecastOf(
     }
     read += 1;
   }
-  const batch = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${sample.join(',')}]}`;
   try {
-    // Unlike `client.dryRun`, this does not wait for a service that is not running.
-    const request = { body: batch, query: { dry_run: true }, signal, member: 'counts' };
-    const answer = await client.call<DryRunAnswer>('POST', '/v1/batches', request);
+    const answer = await askDryRun(client, defaults, sample, signal);
     const { created_at, eta, items, counts, warnings, packing } = answer;
     const seconds =
       eta === null ? undefined : ((Date.parse(eta.at) - Date.parse(created_at)) / 1_000) * (calls.total / read);
@@ -142,6 +142,17 @@ export async function forecastOf(
     for (let index = 0; issues.length > 0 && index < calls.total; index++) rejections.add(index, issues);
     return rejections.forecast();
   }
+}
+
+/** Unlike `client.dryRun`, this does not wait for a service that is not running. */
+export function askDryRun(
+  client: SluiceClient,
+  { derive_keys, correlation_id: _id, ...defaults }: LineDefaults,
+  items: readonly string[],
+  signal: AbortSignal | undefined,
+): Promise<DryRunAnswer> {
+  const body = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${items.join(',')}]}`;
+  return client.call('POST', '/v1/batches', { body, query: { dry_run: true }, signal, member: 'counts' });
 }
 
 /** The request of an item, with its secrets masked. */

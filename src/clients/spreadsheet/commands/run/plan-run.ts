@@ -14,7 +14,7 @@ import { sha256 } from '../../../../system/sha256.ts';
 import { textOf } from '../../../../system/text-file/sentence.ts';
 import { sayOnce } from '../../../commands/follow-batch.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+import { exitCodes, UsageError } from '../../../commands/run-client-command.ts';
 import { keyedItems } from '../../../in-process/items.ts';
 import { type LineDefaults, SluiceError } from '../../../library/index.ts';
 import { patiently } from '../../../library/patience.ts';
@@ -24,6 +24,7 @@ import { membersOf } from '../../json/json-object.ts';
 import type { PlanOptions } from '../../submission/compare-rows.ts';
 import { dryRunLines } from '../../submission/dry-run.ts';
 import { type GatherOptions, gatherCalls } from '../../submission/known-calls.ts';
+import { withoutKnownKeys } from '../../submission/known-keys.ts';
 import { type Plan, planSubmission } from '../../submission/plan-submission.ts';
 import { planLine } from '../../submission/plan-summary.ts';
 import { inLookups } from '../../submission/receipts.ts';
@@ -35,6 +36,7 @@ import { isLocal, type RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
 import { isPlainFile, replaceFile } from './replace-file.ts';
+import type { Report } from './report.ts';
 import type { Connection, Target } from './target.ts';
 
 export interface Planning {
@@ -109,19 +111,19 @@ async function packedCallsOf({ defaults, target, signal }: Planning, sending: Ca
   return undefined;
 }
 
-/** The entry for `--dry-run`. Returns the lines for stdout. */
-export async function dryRun(planning: Planning): Promise<string[]> {
+/** The entry for `--dry-run`. */
+export async function dryRun(planning: Planning): Promise<Report> {
   const { defaults, target, signal } = planning;
-  // A file has either rows or ready-made items. A service recognizes repeated items itself, so they are compared here
-  // only for `--first`, or without a service.
-  const isCompared = hasRows(planning.calls) || planning.options.first !== undefined || isLocal(planning.options);
-  const compared = isCompared ? await compareWithoutChanges(planning) : undefined;
-  const sending = compared?.plan.sending() ?? planning.calls;
+  const { calls, plan, known } = await compareWithoutChanges(planning);
+  const sending = known?.sending ?? plan.sending();
   const { scope, method, path, maskedHeaders: headers } = target;
   const forecast = await target.forecast(sending, defaults, signal);
-  if (compared) await confirm({ ...planning, calls: compared.calls }, compared.plan, forecast.packedCalls);
+  await confirm({ ...planning, calls }, plan, forecast.packedCalls);
   if (forecast.limitedBy) planning.view.say(`The calls are limited by ${forecast.limitedBy}.`);
-  return dryRunLines(sending, { target: scope, method, path, headers, ...forecast });
+  return {
+    exitCode: known?.hasConflicts || forecast.rejected?.includes(1) ? exitCodes.notAll : exitCodes.ok,
+    result: await dryRunLines(sending, { target: scope, method, path, headers, notes: known?.notes, ...forecast }),
+  };
 }
 
 /** `compare` for a dry run. If the earlier calls cannot be read, it says so, and plans as if there were none. */
@@ -134,11 +136,22 @@ async function compareWithoutChanges(planning: Planning) {
     if (connection !== undefined && hasRules(options)) {
       view.say('A dry run does not apply --rule and --expect to earlier answers.');
     }
-    return await compare(planning, connection, unfinishedAgain).finally(() => connection?.local?.stop());
+    try {
+      const { calls, plan } = await compare(planning, connection, unfinishedAgain);
+      // The plan compares ready-made items only by their keys, so it does not see a conflict.
+      const submission = connection && !hasRows(calls) && { client: connection.client, calls, defaults, signal };
+      return {
+        calls,
+        plan,
+        known: submission ? await withoutKnownKeys(submission, plan.lines, plan.sends) : undefined,
+      };
+    } finally {
+      await connection?.local?.stop();
+    }
   } catch (error) {
     if (!(error instanceof UsageError || error instanceof SluiceError)) throw error;
     view.say(`The rows are not compared with earlier runs: ${error.message.split('\n')[0]}`);
-    return compare(planning, undefined, unfinishedAgain);
+    return { ...(await compare(planning, undefined, unfinishedAgain)), known: undefined };
   }
 }
 

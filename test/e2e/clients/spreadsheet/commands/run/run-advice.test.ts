@@ -146,7 +146,7 @@ t.test('the progress and the summary of a batch show its rejected and conflictin
 t.test('broken lines are no calls, and a new key does not help them', async (t) => {
   const { run } = await setup(t, traceback);
   const dry = await run({ dryRun: true });
-  t.match(dry, strictly({ exitCode: 0, text: /\n0 calls; 4 lines would be rejected\. Nothing was sent\.$/ }));
+  t.match(dry, strictly({ exitCode: 1, text: /\n0 calls; 4 lines would be rejected\. Nothing was sent\.$/ }));
   await run();
   const second = await run();
   t.equal(second.exitCode, 1);

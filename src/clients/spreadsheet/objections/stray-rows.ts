@@ -37,7 +37,7 @@ const [maxTopRows, maxBottomRows] = [3, 20];
 const maxSubtotals = 1_000;
 /** A number with words, in any language: `(3 rows)`, `3 rows selected.` and `Rows: 3`. */
 const countForms = [
-  /^\((?=.*\p{L})\D*(\d[\d.,]{0,12})[^)]*\)$/u,
+  /^\((?=.*\p{L})\D*(\d[\d.,]{0,12}).*\)$/u,
   /^(\d[\d.,]*)\s*(?<=\s|(?=\P{ASCII}))\p{L}/u,
   /^\D+[:：]\s*(\d[\d.,]*)$/,
 ];

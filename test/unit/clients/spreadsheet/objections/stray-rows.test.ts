@@ -141,7 +141,7 @@ t.test('a count of the rows raises an objection, also in a table of one or two c
     'name,amount\nAda,10\nBo,\nCy,7\n',
   ];
   for (const table of tables) {
-    for (const footer of [...footers, '3 rows selected.', 'Anzahl: 3'])
+    for (const footer of [...footers, '(3 row(s) affected)', '3 rows selected.', 'Anzahl: 3'])
       t.same(await rowsIn(`${table}${footer}\n`), [5], `${table.slice(0, 6)} ${footer}`);
   }
   t.same(await rowsIn('street\n12 Main St\n(1 row)\n'), [3]);

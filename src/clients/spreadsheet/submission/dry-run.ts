@@ -152,7 +152,8 @@ export function askDryRun(
   signal: AbortSignal | undefined,
 ): Promise<DryRunAnswer> {
   const body = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${items.join(',')}]}`;
-  return client.call('POST', '/v1/batches', { body, query: { dry_run: true }, signal, member: 'counts' });
+  const request = { body, query: { dry_run: true }, signal, member: 'counts' };
+  return client.call('POST', '/v1/batches', request);
 }
 
 /** The request of an item, with its secrets masked. */

@@ -206,7 +206,7 @@ export type AnswerLine =
       /** The key that identifies the call; null: none */
       idempotency_key: string | null;
       /**
-       * Id of the job
+       * Id of the job; for a row of a table, its last replacement
        * @format uuid
        */
       job_id: string;
@@ -3845,7 +3845,7 @@ export interface Result {
   /** The key that identifies the call */
   idempotency_key: string;
   /**
-   * Id of the job
+   * Id of the job; for a row of a table, its last replacement
    * @format uuid
    */
   job_id: string;

@@ -146,7 +146,7 @@ t.test('a count of the rows raises an objection, also in a table of one or two c
   }
   t.same(await rowsIn('street\n12 Main St\n(1 row)\n'), [3]);
   t.same(await rowsIn('name\nAda\nBo\n(2 rows)\nTime: 0.4 ms\n'), [4, 5]);
-  t.same(await rowsIn(`name\n${'Ada\n'.repeat(1_200)}(1.200 rows)\n`), [1_202]);
+  t.same(await rowsIn(`name\n${'Ada\n'.repeat(1_200)}(1.200 rows)\n`, { mergeEqual: true }), [1_202]);
   for (const file of [
     'street\n12 Main St\n7 High St\n2 Park Lane\n',
     'id\n7\n9\n2\n',

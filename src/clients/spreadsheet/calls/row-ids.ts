@@ -10,6 +10,7 @@ import type { SluiceClient } from '../../library/index.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
 import { comparedMethod } from '../submission/submission.ts';
 import type { Calls } from './calls.ts';
+import { idWarnings } from './id-warnings.ts';
 
 /** The fields of an upstream that say which POSTs create nothing, as in the preset of a model. */
 export interface RepeatSettings {
@@ -18,6 +19,9 @@ export interface RepeatSettings {
 }
 
 const maxNamedColumns = 10;
+
+/** The dashboard asks a question instead of showing this error. */
+export class IdRefusal extends FileError {}
 
 /** Throws a FileError. @param readSettings undefined: they are not known */
 export async function requireIds(calls: Calls, readSettings: () => Promise<RepeatSettings | undefined>): Promise<void> {
@@ -43,13 +47,12 @@ export function readRepeatSettings(
 
 function idRefusal(unique: readonly string[], { unit }: Calls): FileError {
   const names = unique.slice(0, maxNamedColumns).map(quoted).join(', ');
-  return new FileError([
+  return new IdRefusal([
     sentence`Each POST needs an id, by which a later run knows that it was sent. Name its column with ${option('--key-column')}, or several columns that make the id together`,
     unique.length > 0
       ? `These columns have another value in each ${unit}: ${names}${unique.length > maxNamedColumns ? ', …' : ''}`
       : `No single column has another value in each ${unit}, so name several, or add one`,
-    'No later record may get the same id, even in another file. For monthly rents, "payee" is no id, but "month" together with "payee" is',
-    sentence`Only for an export that repeats its old ${unit}s, ${option('--merge-equal')} makes the whole request the id. It skips a new payment that equals an earlier one, and sends an edited ${unit} a second time`,
+    ...Object.values(idWarnings(unit)),
     sentence`If these POSTs update records, say so with ${option('--updates')}. Nothing was sent`,
   ]);
 }

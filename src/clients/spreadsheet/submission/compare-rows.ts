@@ -43,6 +43,8 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
 export interface PlannedRow {
   readonly call: StoredCall | undefined;
   readonly decision: Decision;
+  /** Whether it depends on `--replace` that the row takes the place of its call. */
+  readonly isReplaceable: () => boolean;
   /**
    * A row that is sent anew needs a new idempotency key, which gets a suffix such as `~again-2`. This is that number.
    * 0: the key has no suffix.
@@ -111,34 +113,36 @@ function decider(
     const [call, lastRepeat] = [known.callOf(index), known.lastRepeat[index]!];
     // An interrupted `--again` continues only with the rows whose new key the service has not seen yet.
     const again = unfinishedAgain ? (unfinishedAgain[index] ?? 0) > lastRepeat : options.again;
-    const decision = decideWithGuards(
-      {
-        method,
-        call,
-        shown: shownStates[shown[index]!],
-        mayBeEdited: known.hasStrayPosts,
-        keepsFailure:
-          !sameUrl && (method === 'POST' || (!known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1)),
-        isUndone: undone.has(index),
-        ...known.overwrites.openCallsOf(index, call),
-        isRespelled: known.respelled.has(index),
-        isUnfiltered: calls.lostFilters?.has(index) === true,
-      },
-      {
-        again,
-        undone: options.undone,
-        retry,
-        columns,
-        spelling,
-        replace,
-        isSubmit,
-        isFifo: options.isFifo,
-        isLocal: options.isLocal,
-        held: listed.get(index) ?? otherHeld,
-      },
-    );
+    const facts: GuardedRow = {
+      method,
+      call,
+      shown: shownStates[shown[index]!],
+      mayBeEdited: known.hasStrayPosts,
+      keepsFailure: !sameUrl && (method === 'POST' || (!known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1)),
+      isUndone: undone.has(index),
+      ...known.overwrites.openCallsOf(index, call),
+      isRespelled: known.respelled.has(index),
+      isUnfiltered: calls.lostFilters?.has(index) === true,
+    };
+    const choices: GuardOptions = {
+      again,
+      undone: options.undone,
+      retry,
+      columns,
+      spelling,
+      replace,
+      isSubmit,
+      isFifo: options.isFifo,
+      isLocal: options.isLocal,
+      held: listed.get(index) ?? otherHeld,
+    };
+    const decision = decideWithGuards(facts, choices);
+    const isReplaceable = () =>
+      [true, false].every(
+        (replace) => (decideWithGuards(facts, { ...choices, replace }).action === 'replace') === replace,
+      );
     const isNew = decision.action === 'send' || decision.action === 'replace';
-    return { call, decision, repeat: isNew ? lastRepeat + 1 : call?.hasOwnKey ? call.repeat : 0 };
+    return { call, decision, isReplaceable, repeat: isNew ? lastRepeat + 1 : call?.hasOwnKey ? call.repeat : 0 };
   };
 }
 

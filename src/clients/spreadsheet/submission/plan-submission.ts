@@ -63,6 +63,8 @@ export interface FilePlan extends Plan {
   readonly behindNotes: readonly Sentence[];
   /** Whether this run makes the call of the row. */
   sends(index: number): boolean;
+  /** Whether it depends on `--replace` that the row takes the place of its earlier call. */
+  isReplaceable(index: number): boolean;
   /** The line of one row. */
   lineOf(item: OwnItem): string;
   /** Only the rows that will be sent, for examples and for the expected time. */
@@ -107,6 +109,7 @@ export async function planSubmission(
     known: comparison.known,
     behindNotes: behind,
     sends: (index) => sent[index] === 1,
+    isReplaceable: (index) => comparison.rowAt(index).isReplaceable(),
     lineOf: (item) => lineOf(item, comparison.rowAt(item.index)),
     sending() {
       const indexes = Uint32Array.from(sent.keys()).filter((index) => sent[index] === 1);

@@ -27,6 +27,8 @@ t.test('an operator without batches runs a table in their own tenant, and finds 
   await page.getByLabel(/Choose a file/).setInputFiles(table);
   await field('Path').fill('/staff');
   await button('Preview the calls').click();
+  await field('id (unique in this file)').check();
+  await button('Preview the calls').click();
   await button('Send 2 calls').waitFor();
   t.equal(await page.getByText(/^for the tenant/).count(), 0, 'the key’s own tenant needs no note');
   await button('Send 2 calls').click();
@@ -70,6 +72,8 @@ t.test('each button that sends or changes the jobs of another tenant has its nam
   await page.goto(`${url}/?tenant=ads#/run?upstream=crm`);
   await page.getByLabel(/Choose a file/).setInputFiles(table);
   await field('Path').fill('/staff');
+  await button('Preview the calls').click();
+  await field('id (unique in this file)').check();
   await button('Preview the calls').click();
   t.strictSame(await notesBeside('Send 2 calls'), ['for the tenant ads']);
   await inspect(t, 'the last step for another tenant');

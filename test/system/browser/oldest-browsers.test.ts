@@ -42,6 +42,8 @@ t.test('a table is sent and downloaded without newer web APIs', async (t) => {
     await page.getByLabel(/Choose (a|another) file/).setInputFiles({ name, buffer, mimeType: 'text/plain' });
     await field('Path').fill('/people');
     await button('Preview the calls').click();
+    await field('id (unique in this file)').check();
+    await button('Preview the calls').click();
     await button('Send 1 call').click();
     // The client repeats an upload for minutes if it cannot read the response.
     const uploads = async () => (await page.requests()).filter((each) => each.url().endsWith(`name=${name}`)).length;

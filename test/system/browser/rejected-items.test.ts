@@ -25,8 +25,8 @@ t.test('the search finds an edit that was not accepted, beside the old job', asy
     const file = { name: 'people.csv', buffer: Buffer.from(`id,name\n${rows}`), mimeType: 'text/csv' };
     await page.getByLabel(/Choose (a|another) file/).setInputFiles(file);
     await field('Path').fill('/people');
-    if (!(await field('Key column').isVisible())) await page.getByText('More settings').click();
-    await field('Key column').selectOption('id');
+    if (!(await page.getByText('Key columns').isVisible())) await page.getByText('More settings').click();
+    await field('id').check();
     await button('Preview the calls').click();
     await page.getByRole('button', { name: send }).click();
     await page.getByRole('link', { name: 'Follow the batch' }).click();

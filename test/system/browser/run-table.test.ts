@@ -27,7 +27,7 @@ const [path, body] = ['/customers/{id}', '{"name": "{name}", "credit": "{credit:
 
 t.test('a person without a terminal runs a table', async (t) => {
   t.setTimeout(300_000);
-  const { connectionString, database } = await createTestDatabase(t);
+  const { connectionString } = await createTestDatabase(t);
   const upstream = await useUpstream(t, {
     rules: [
       { path: '/customers/9', answer: { status: 422, body: JSON.stringify({ message: `No ${hostile}` }) } },
@@ -68,6 +68,11 @@ t.test('a person without a terminal runs a table', async (t) => {
     await press('Preview the calls');
     await sees('3. Check and send');
     await press(button);
+  };
+  const nameId = async () => {
+    await press('Preview the calls');
+    await tabTo('id (unique in this file)');
+    await page.keyboard.press('Space');
   };
   const download = async (from: Page) => {
     const button = from.getByRole('button', { name: 'Download the table' });
@@ -110,6 +115,7 @@ t.test('a person without a terminal runs a table', async (t) => {
   await look('an ambiguous number');
   await press('Go to Decimal mark');
   await page.keyboard.type('comma');
+  await nameId();
   await press('Preview the calls');
   await sees('3 rows: 0 unchanged, 0 changed, 3 new; 3 calls');
   await sees(/^Expected time: .*This preview has sent nothing/);
@@ -172,6 +178,8 @@ t.test('a person without a terminal runs a table', async (t) => {
       '--url',
       url,
       ...options,
+      '--key-column',
+      'id',
       '--add',
       'new_id=/id',
       '--add',
@@ -193,10 +201,8 @@ t.test('a person without a terminal runs a table', async (t) => {
       document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));
     }`);
     await sees('Sheet “Customers”, with 3 columns in row 1.');
-    await press('Preview the calls');
-    await tabTo('Skip these rows, because they were sent before');
-    await page.keyboard.press('Space');
-    await press('Send 1 call');
+    await nameId();
+    await send('Send 1 call');
     await sees('Sluice is making 1 call');
     await press('Follow the batch');
     await sees('2 of 2 jobs');
@@ -294,6 +300,9 @@ t.test('a person without a terminal runs a table', async (t) => {
     await field('Method').selectOption('POST');
     await field('Path').fill('/members');
     await click('Preview the calls');
+    await sees('Each POST needs an id');
+    await page.getByLabel(/^Merge equal rows/).check();
+    await click('Preview the calls');
     await page.getByRole('button', { name: 'Send only the visible rows' }).click();
     await click('Send 1 call');
     await ended();
@@ -340,7 +349,8 @@ t.test('a person without a terminal runs a table', async (t) => {
     await page.getByLabel('POSTs update records').uncheck();
     await field('Path').fill('/people');
     await field('Only the first calls').fill('');
-    await field('Key column').selectOption('id');
+    await page.getByLabel(/^Merge equal rows/).uncheck();
+    await field('id').check();
     await click('Preview the calls');
     await click('Send 1 call');
     await ended();
@@ -372,15 +382,13 @@ t.test('a person without a terminal runs a table', async (t) => {
 
     await field('Method').selectOption('POST');
     await field('Path').fill('/payments');
-    await field('Key column').selectOption('');
+    await page.getByLabel(/^Merge equal rows/).check();
     await click('Preview the calls');
     await click('Send 2 calls');
     await ended();
     await upload('id,tier\n1,tin\n3,zinc\n');
     await click('Preview the calls');
-    await sees('Row 2: not sent, because an earlier run made the same POST');
-    t.ok(await page.getByText('Send 1 call').isDisabled(), 'an equal POST in a later file needs an answer');
-    await field('Skip these rows, because they were sent before').check();
+    await sees('2 rows: 1 unchanged, 0 changed, 1 new; 1 call');
     await click('Send 1 call');
     await ended();
 
@@ -389,15 +397,6 @@ t.test('a person without a terminal runs a table', async (t) => {
     await click('Preview the calls');
     await click('Send 1 call');
     await ended();
-    await database.query(
-      `update sluice.jobs set created_at = created_at - interval '13 hours' where path = '/invoices'`,
-    );
-    await database.query(`update sluice.attempts set started_at = started_at - interval '13 hours',
-      ended_at = ended_at - interval '13 hours' where job_id in (select id from sluice.jobs where path = '/invoices')`);
-    await upload('id,tier\n1,12.50\n');
-    await click('Preview the calls');
-    await sees('sent all rows of this file');
-    await sees('“Merge equal rows” sends nothing for such rows');
     await upload('id,tier\n1,12.5\n2,7\n');
     await click('Preview the calls');
     await sees('2 rows: 0 unchanged, 1 changed, 1 new; 1 call');
@@ -425,6 +424,8 @@ t.test('a person without a terminal runs a table', async (t) => {
       await other.locator('input[type=file]').setInputFiles(file);
       await other.getByLabel('The first rows', { exact: true }).waitFor();
       await other.getByLabel('Path', { exact: true }).fill('/lost/{id}');
+      await click('Preview the calls');
+      await other.getByLabel('id (unique in this file)').check();
       await click('Preview the calls');
       await click('Send 5 calls');
       await other.getByText('The last row before the gap is row 3.').waitFor();
@@ -479,7 +480,7 @@ t.test('a person without a terminal runs a table', async (t) => {
     await other.getByLabel('Path', { exact: true }).fill(path);
     await other.getByLabel('Body', { exact: true }).fill(body);
     await click('More settings');
-    await other.getByLabel('Key column', { exact: true }).selectOption(keyColumn);
+    await other.getByLabel(keyColumn || /^Merge equal rows/, { exact: true }).check();
     await click('Preview the calls');
     await other.getByText('Send 3 calls').waitFor();
     const sendAndHold = async () => {
@@ -601,6 +602,8 @@ t.test('a person without a terminal runs a table', async (t) => {
       const buffer = Buffer.from(sales.replace('Grace', 'Hopper'));
       await other.locator('input[type=file]').setInputFiles({ name: 'edited.csv', mimeType: 'text/csv', buffer });
       await shows('Hopper');
+      if (!(await other.getByText('Key columns').isVisible())) await click('More settings');
+      await other.getByLabel('ref', { exact: true }).check();
       await click('Preview the calls');
       return other.getByText(/not sent, because/).innerText();
     };

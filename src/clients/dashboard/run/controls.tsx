@@ -8,7 +8,7 @@ import { labels } from './option-words.ts';
 import type { Settings } from './tasks.ts';
 
 type TickName = 'mergeEqual' | 'updates';
-type TextName = Exclude<keyof Settings, TickName>;
+type TextName = Exclude<keyof Settings, TickName | 'keyColumn' | 'replace'>;
 
 interface ControlProps {
   readonly name: TextName;
@@ -99,7 +99,7 @@ export function Folded({
   readonly names: ReadonlyArray<keyof Settings>;
   readonly children: ComponentChildren;
 }) {
-  const [isOpen] = useState(() => names.some((name) => settings.value[name]));
+  const [isOpen] = useState(() => names.some((name) => [settings.value[name]].flat().some(Boolean)));
   return (
     <details open={isOpen}>
       <summary>{title}</summary>

@@ -6,7 +6,7 @@ import type { Objection } from '../../spreadsheet/objections/objection.ts';
 import { needsKey } from '../api.ts';
 import { inWorker } from './in-worker.ts';
 import { inPageWords, type Worded } from './option-words.ts';
-import type { Glance, Preview, Sent, Settings, Step, Tasks } from './tasks.ts';
+import type { Glance, MissingId, Preview, Sent, Settings, Step, Tasks } from './tasks.ts';
 
 type Task = 'glance' | 'preview' | 'send';
 
@@ -22,7 +22,10 @@ const answers = {
   sameUrl: '',
   nulls: '',
   mergedCells: '',
+  replace: false,
 } as const;
+/** These say what the rows of one POST table are, so no other table inherits them. */
+const noId = { keyColumn: [], mergeEqual: false, updates: false } as const;
 
 export const file = signal<File | undefined>(undefined);
 export const settings = signal<Settings>({
@@ -35,14 +38,15 @@ export const settings = signal<Settings>({
   headers: '',
   account: '',
   decimal: '',
-  keyColumn: '',
-  mergeEqual: false,
-  updates: false,
+  orderingKey: '',
   first: '',
+  ...noId,
   ...reading,
   ...answers,
 });
 export const glance = signal<Glance | undefined>(undefined);
+/** Set once the page has asked for the id of this table's POSTs. The question then stays in view, with its answer. */
+export const idQuestion = signal<Pick<MissingId, 'uniqueColumns'> | undefined>(undefined);
 export const preview = signal<Preview | undefined>(undefined);
 /** The objections of the preview that the visitor has accepted. */
 export const accepted = signal<readonly Objection[]>([]);
@@ -66,13 +70,20 @@ export function choose(chosen: File): void {
   const isSame = chosen.name === file.value?.name;
   file.value = chosen;
   glance.value = undefined;
-  change({ ...(isSame ? settings.value : reading), ...answers });
+  const { method, keyColumn, mergeEqual, updates } = settings.value;
+  const keepsId = isSame && method === 'POST' && (keyColumn.length > 0 || mergeEqual || updates);
+  idQuestion.value = keepsId ? { uniqueColumns: [] } : undefined;
+  change({ ...(isSame ? settings.value : reading), ...answers, ...(method === 'POST' && !keepsId && noId) });
 }
 
 /** A preview is valid only for the settings with which it was made. */
 export function change(changed: Partial<Settings>): void {
   if (isSending()) return;
-  settings.value = { ...settings.value, ...changed };
+  const differs = (name: keyof Settings) => name in changed && changed[name] !== settings.value[name];
+  const isOtherCall = (['upstream', 'account', 'method', 'path'] as const).some(differs);
+  const becomesPost = differs('method') && changed.method === 'POST';
+  if (differs('method')) idQuestion.value = undefined;
+  settings.value = { ...settings.value, ...changed, ...(isOtherCall && { replace: false }), ...(becomesPost && noId) };
   preview.value = sent.value = undefined;
   if (working.value?.task === 'preview') stop();
   if (!Object.keys(changed).some((name) => name in reading)) return;
@@ -87,7 +98,8 @@ export function check(): Promise<void> {
   return work('preview', 'Checking the rows', (result) => {
     glance.value = result.glance;
     accepted.value = [];
-    preview.value = result;
+    if ('plan' in result) preview.value = result;
+    else idQuestion.value = result;
   });
 }
 
@@ -96,6 +108,7 @@ export function send(): Promise<void> {
   return work('send', 'Checking the rows', (result) => {
     sent.value = { ...result, isPacked: preview.value?.packedCalls !== undefined };
     preview.value = undefined;
+    settings.value = { ...settings.value, replace: false };
   });
 }
 

@@ -5,10 +5,11 @@ import { may } from '../access.ts';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { Choice, Folded, Suggested, Text, Tick } from './controls.tsx';
-import { change, check, file, glance, isSending, preview, sent, settings } from './draft.ts';
+import { Choice, Folded, Suggested, Text } from './controls.tsx';
+import { change, check, file, glance, idQuestion, isSending, preview, sent, settings } from './draft.ts';
 import { FileStep } from './file-step.tsx';
 import { choices } from './option-words.ts';
+import { IdQuestion, RowId } from './row-id.tsx';
 import { SendStep, SentStep } from './send-step.tsx';
 import { Status } from './status.tsx';
 
@@ -60,8 +61,7 @@ export function Run({ upstream }: { readonly upstream: string | undefined }) {
 function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
   const columns = glance.value?.columns ?? [];
   const [first = 'id', second = first] = columns;
-  const { keyColumn, upstream, method, body } = settings.value;
-  const keyColumns = [...new Set([...columns, keyColumn])].filter((column) => column !== '');
+  const { upstream, method, body } = settings.value;
   const hasBody = body !== '' || (method !== 'GET' && method !== 'DELETE');
   const asChoices = (values: readonly string[]) => values.map((value) => [value, value] as const);
   return (
@@ -117,10 +117,10 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
           title="More settings"
           names={[
             'undone',
-            'keyColumn',
+            ...(idQuestion.value === undefined ? (['keyColumn', 'mergeEqual', 'updates'] as const) : []),
+            'orderingKey',
             'decimal',
             'account',
-            'mergeEqual',
             'headers',
             'rows',
             'columns',
@@ -129,17 +129,13 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             'emptyQuery',
             'sameUrl',
             'first',
-            'updates',
             'nulls',
             'mergedCells',
           ]}
         >
+          {idQuestion.value === undefined && <RowId />}
           <div class="row">
-            <Choice
-              name="keyColumn"
-              among={[['', 'none'], ...asChoices(keyColumns)]}
-              hint="Identifies a row, also after you correct it"
-            />
+            <Text name="orderingKey" example="automatic" hint="The record whose calls go in order, or none" />
             <Choice name="decimal" among={marks} hint="For cells with :number" />
             <Text name="account" hint="The partition key of all calls" />
           </div>
@@ -167,8 +163,6 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             <Choice name="mergedCells" among={[['', 'Ask'], ...choices.mergedCells]} hint="In a workbook" />
           </div>
           {hasBody && <Choice name="sameUrl" among={[['', 'Ask'], ...choices.sameUrl]} />}
-          <Tick name="mergeEqual" hint="one call for rows with the same POST" />
-          {method === 'POST' && <Tick name="updates" hint="send a changed row again, as with PATCH" />}
           <Text
             name="headers"
             lines={2}
@@ -176,6 +170,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             hint="One on each line. They are stored with each call, so put credentials into the upstream."
           />
         </Folded>
+        {idQuestion.value !== undefined && <IdQuestion asked={idQuestion.value} />}
         <button
           type="submit"
           class={preview.value === undefined && sent.value === undefined ? 'main' : ''}

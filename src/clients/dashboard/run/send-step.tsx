@@ -10,12 +10,12 @@ import { BatchProblems } from '../pages/batch-problems.tsx';
 import { link } from '../route.ts';
 import { Shape } from '../state.tsx';
 import { ActsFor } from '../tenants.tsx';
-import { accepted, change, check, forgetSent, hasQuestions, isSending, send } from './draft.ts';
-import { choices, inPageWords } from './option-words.ts';
+import { accepted, change, check, forgetSent, hasQuestions, isSending, send, settings } from './draft.ts';
+import { choices, inPageWords, labels } from './option-words.ts';
 import { Status } from './status.tsx';
 import type { Preview, Sent } from './tasks.ts';
 
-export function SendStep({ plan, calls, packedCalls, notes, objections, requests, seconds }: Preview) {
+export function SendStep({ plan, calls, packedCalls, notes, objections, replaceable, requests, seconds }: Preview) {
   const sending =
     packedCalls === undefined
       ? counted(calls, 'call')
@@ -25,7 +25,7 @@ export function SendStep({ plan, calls, packedCalls, notes, objections, requests
       <p class="plan">{plan}</p>
       <p>
         {calls === 0
-          ? 'There is nothing to send. Continue to get the table with the answers of earlier calls. '
+          ? !hasQuestions() && 'There is nothing to send. Continue to get the table with the answers of earlier calls. '
           : seconds === undefined
             ? 'The expected time is unknown. '
             : `Expected time: ${duration(Math.max(1, seconds) * 1000)}. `}
@@ -35,6 +35,7 @@ export function SendStep({ plan, calls, packedCalls, notes, objections, requests
         <p key={textOf(note)}>{inPageWords([note]).lines.join(' ')}</p>
       ))}
       <Questions objections={objections} />
+      {replaceable !== undefined && <ReplaceOffer rows={replaceable} />}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
       {requests.length > 0 && <pre tabIndex={0}>{requests.join('\n')}</pre>}
       <div class="buttons">
@@ -158,6 +159,30 @@ function Question({ objection }: { readonly objection: Objection }) {
             <span>{tickWords(objection)}</span>
           </label>
         )}
+      </div>
+    </fieldset>
+  );
+}
+
+/** Needs no answer: without the tick, nothing is cancelled. */
+function ReplaceOffer({ rows }: { readonly rows: Objection }) {
+  const [text] = inPageWords([objectionSentence(rows)]).lines;
+  return (
+    <fieldset class="notice question" aria-label={text} disabled={isSending()}>
+      <Shape is="triangle" tone="warn" />
+      <div>
+        <p>{text}</p>
+        <label class="tick">
+          <input
+            type="checkbox"
+            checked={settings.value.replace}
+            onInput={({ currentTarget }) => {
+              change({ replace: currentTarget.checked });
+              void check();
+            }}
+          />
+          <span>{labels.replace}: cancel them, and send only the new values</span>
+        </label>
       </div>
     </fieldset>
   );

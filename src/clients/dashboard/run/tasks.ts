@@ -24,9 +24,11 @@ export interface Settings {
   readonly encoding: string;
   readonly headerRow: string;
   readonly decimal: '' | '.' | ',';
-  readonly keyColumn: string;
+  readonly keyColumn: readonly string[];
   readonly mergeEqual: boolean;
   readonly updates: boolean;
+  readonly replace: boolean;
+  readonly orderingKey: string;
   readonly undone: '' | 'send' | 'keep';
   readonly first: string;
   readonly rows: '' | 'visible' | 'all';
@@ -63,9 +65,17 @@ export interface Preview {
   /** Such as the rows that are not sent, with the reason. */
   readonly notes: readonly Sentence[];
   readonly objections: readonly Objection[];
+  /** The rows whose earlier call the setting `replace` gives up, whether it is on or off. */
+  readonly replaceable: Objection | undefined;
   /** The first requests that will be sent. */
   readonly requests: readonly string[];
   readonly seconds: number | undefined;
+}
+
+/** In place of a preview, for POSTs without an id. */
+export interface MissingId {
+  readonly glance: Glance;
+  readonly uniqueColumns: readonly string[];
 }
 
 export interface Sent {
@@ -89,7 +99,7 @@ export interface Tasks {
   /** For the page of held calls. */
   records(from: { readonly file: File; readonly settings: TableSettings }): ApiRecord[];
   glance(upload: Upload): Glance;
-  preview(upload: Upload): Preview;
+  preview(upload: Upload): Preview | MissingId;
   /** @param upload with the number of calls that the visitor has seen */
   send(upload: Upload & Pick<Preview, 'plannedCalls'>): Sent;
   download(from: { readonly batchId: string; readonly file: BatchFile }): {

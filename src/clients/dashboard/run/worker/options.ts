@@ -29,8 +29,9 @@ export function planOptions(settings: Settings): PlanOptions {
     path: path.trim(),
     body: body.trim() || undefined,
     headers: linesOf(headers),
-    keyColumn: keyColumn || undefined,
+    keyColumn: keyColumn.length > 0 ? keyColumn : undefined,
     mergeEqual,
+    orderingKey: settings.orderingKey.trim() || undefined,
     empty: settings.empty || undefined,
     emptyQuery: settings.emptyQuery || undefined,
     sameUrl: settings.sameUrl || undefined,
@@ -42,12 +43,13 @@ export function planOptions(settings: Settings): PlanOptions {
   };
 }
 
-export function compareOptions({ method, undone, columns, spelling, updates, first }: Settings) {
+export function compareOptions({ method, undone, columns, spelling, updates, replace, first }: Settings) {
   return {
     undone: undone || undefined,
     columns: columns || undefined,
     spelling: spelling || undefined,
     updates: updates && method === 'POST',
+    replace,
     first: wholeNumber(first, '--first'),
   };
 }

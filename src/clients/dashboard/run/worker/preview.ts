@@ -8,16 +8,17 @@ import { option, sentence, textOf } from '../../../../system/text-file/sentence.
 import type { Calls } from '../../../spreadsheet/calls/calls.ts';
 import { planCalls } from '../../../spreadsheet/calls/plan-calls.ts';
 import { prepareCalls } from '../../../spreadsheet/calls/prepare-calls.ts';
-import type { Objection } from '../../../spreadsheet/objections/objection.ts';
+import { IdRefusal } from '../../../spreadsheet/calls/row-ids.ts';
+import { type Objection, ObjectionRows } from '../../../spreadsheet/objections/objection.ts';
 import { openFile } from '../../../spreadsheet/open-file.ts';
 import { refusedEntry } from '../../../spreadsheet/result/entries.ts';
 import { callsWithout, type Forecast, firstRequestLines, forecastOf } from '../../../spreadsheet/submission/dry-run.ts';
-import { planSubmission } from '../../../spreadsheet/submission/plan-submission.ts';
+import { type FilePlan, planSubmission } from '../../../spreadsheet/submission/plan-submission.ts';
 import { type PlanSummary, planLine } from '../../../spreadsheet/submission/plan-summary.ts';
 import { Rejections } from '../../../spreadsheet/submission/rejections.ts';
 import { nameOfBatch } from '../../../spreadsheet/submission/submission.ts';
 import type { Row, Table } from '../../../spreadsheet/table/table.ts';
-import type { Glance, Preview, Upload } from '../tasks.ts';
+import type { Glance, MissingId, Preview, Upload } from '../tasks.ts';
 import { compareOptions, lineDefaults, planOptions, tableOptions } from './options.ts';
 import type { Context } from './steps.ts';
 
@@ -37,8 +38,12 @@ export async function glance({ file, settings }: Upload): Promise<Glance> {
   return glanceAt(opened.table);
 }
 
-export async function preview(upload: Upload, context: Context): Promise<Preview> {
-  const { calls, table } = await checkRows(upload, context);
+export async function preview(upload: Upload, context: Context): Promise<Preview | MissingId> {
+  const read = await readRows(upload, context);
+  const calls = await prepare(read, upload, context).catch((error: unknown) => {
+    if (!(error instanceof IdRefusal)) throw error;
+  });
+  if (calls === undefined) return { glance: await glanceAt(read.table!), uniqueColumns: await read.uniqueColumns!() };
   const plan = await compare(calls, upload, context);
   const sending = plan.sending();
   const { seconds, rejected, notes, packedCalls } = await forecast(sending, upload, context);
@@ -46,13 +51,14 @@ export async function preview(upload: Upload, context: Context): Promise<Preview
   // The question says the same.
   const planNotes = plan.notes.filter((note) => !asked.some(({ remedy }) => textOf(note).endsWith(textOf(remedy))));
   return {
-    glance: await glanceAt(table),
+    glance: await glanceAt(calls.table!),
     plan: planLine(plan.summary, packedCalls),
     packedCalls,
     plannedCalls: plan.summary.calls,
     calls: await callsWithout(sending, rejected),
     notes: [...(calls.result?.notes ?? []), ...planNotes, ...notes],
     objections: [...plan.objections, ...asked],
+    replaceable: replaceableRows(calls, plan),
     requests: await firstRequestLines(sending, {
       target: lineDefaults(upload.settings).upstream!,
       ...(rejected && { rejected }),
@@ -62,13 +68,21 @@ export async function preview(upload: Upload, context: Context): Promise<Preview
 }
 
 /** Throws a FileError. */
-export async function checkRows({ file, settings }: Upload, { client, signal, step }: Context) {
+export async function checkRows(upload: Upload, context: Context) {
+  const calls = await prepare(await readRows(upload, context), upload, context);
+  return { calls, table: calls.table! };
+}
+
+async function readRows({ file, settings }: Upload, { step }: Context): Promise<Calls> {
   step('Checking the rows');
   const read = await planCalls(bytesOf(file), { ...planOptions(settings), fileName: file.name });
   if (read.table === undefined) throw new FileError(noTable);
-  const submission = { client, calls: read, defaults: lineDefaults(settings), signal };
-  const calls = await prepareCalls(submission, { name: nameOfBatch(file.name), updates: settings.updates });
-  return { calls, table: calls.table! };
+  return read;
+}
+
+function prepare(calls: Calls, { file, settings }: Upload, { client, signal }: Context): Promise<Calls> {
+  const submission = { client, calls, defaults: lineDefaults(settings), signal };
+  return prepareCalls(submission, { name: nameOfBatch(file.name), updates: settings.updates });
 }
 
 /** Compares the rows with the calls that the service has. Throws a FileError. Stores nothing. */
@@ -87,9 +101,23 @@ export function compare(calls: Calls, { file, settings }: Upload, { client, sign
 }
 
 /** The command line reports these rows and names `--columns`. The page asks. */
-function columnObjections({ notSent: { reshaped } }: PlanSummary): Objection[] {
-  const { cause, remedy } = notSentWords.reshaped;
-  return reshaped ? [{ ...reshaped, cause, remedy, option: { name: 'columns', values: ['same', 'new'] } }] : [];
+function columnObjections({ notSent }: PlanSummary): Objection[] {
+  return (['reshaped', 'rekeyed'] as const).flatMap((why) => {
+    const [rows, { cause, remedy }] = [notSent[why], notSentWords[why]];
+    if (rows === undefined) return [];
+    const example = why === 'rekeyed' ? '. Next month’s equal rents, for example, are new rows' : '';
+    const values = ['same', 'new'];
+    return { ...rows, cause: sentence`${cause}${example}`, remedy, option: { name: 'columns', values } };
+  });
+}
+
+function replaceableRows({ total, numberOf }: Calls, plan: FilePlan): Objection | undefined {
+  const rows = new ObjectionRows();
+  for (let index = 0; index < total; index++) if (plan.isReplaceable(index)) rows.add(numberOf(index));
+  return rows.objections({
+    cause: 'changed, and the earlier call still waits or has failed',
+    remedy: 'If its values were wrong, replace it',
+  })[0];
 }
 
 function bytesOf(file: File) {

@@ -17,7 +17,10 @@ const refusal = async (...args: Parameters<typeof plan>) => structuredClone((awa
 
 t.test('each option of a message becomes the name of its control', async (t) => {
   const equal = inPageWords(await refusal('id,name\n1,a\n1,a\n', { path: '/x' }));
-  t.match(equal.lines, strictly([/^Row 2 and row 3 .* with “Key column”\. To send one call, use “Merge equal rows”$/]));
+  t.match(
+    equal.lines,
+    strictly([/^Row 2 and row 3 .* with “Key columns”\. To send one call, use “Merge equal rows”$/]),
+  );
   t.same(equal.controls, ['keyColumn', 'mergeEqual']);
   t.same(inPageWords(await refusal('id;n\na;1,234\n', { path: '/{n:number}' })).controls, ['decimal']);
   t.same(inPageWords(await refusal('id,n\n1,2\n', { path: '/x', headerRow: 9 })).controls, ['headerRow']);

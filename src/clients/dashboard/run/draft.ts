@@ -3,6 +3,7 @@
 import { signal } from '@preact/signals';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import type { Objection } from '../../spreadsheet/objections/objection.ts';
+import { may } from '../access.ts';
 import { needsKey } from '../api.ts';
 import { inWorker } from './in-worker.ts';
 import { inPageWords, type Worded } from './option-words.ts';
@@ -138,7 +139,12 @@ async function work<T extends Task>(task: T, doing: string, use: (result: Return
   onStep({ doing });
   failure.value = undefined;
   try {
-    const input = { file: file.value, settings: settings.value, plannedCalls: preview.value?.plannedCalls };
+    const input = {
+      file: file.value,
+      settings: settings.value,
+      isAdmin: may('admin'),
+      plannedCalls: preview.value?.plannedCalls,
+    };
     use(await inWorker(task, input as never, onStep, signal));
   } catch (error) {
     if (signal.aborted) return;

@@ -43,6 +43,8 @@ export interface Settings {
 export interface Upload {
   readonly file: File;
   readonly settings: Settings;
+  /** Whether the API key may read the upstream's definition. */
+  readonly isAdmin: boolean;
 }
 
 /** The beginning of a table. */

@@ -80,9 +80,10 @@ async function readRows({ file, settings }: Upload, { step }: Context): Promise<
   return read;
 }
 
-function prepare(calls: Calls, { file, settings }: Upload, { client, signal }: Context): Promise<Calls> {
+function prepare(calls: Calls, { file, settings, isAdmin }: Upload, { client, signal }: Context): Promise<Calls> {
   const submission = { client, calls, defaults: lineDefaults(settings), signal };
-  return prepareCalls(submission, { name: nameOfBatch(file.name), updates: settings.updates });
+  const definition = isAdmin ? undefined : {};
+  return prepareCalls(submission, { name: nameOfBatch(file.name), updates: settings.updates, definition });
 }
 
 /** Compares the rows with the calls that the service has. Throws a FileError. Stores nothing. */

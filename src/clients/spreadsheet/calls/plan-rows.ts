@@ -12,6 +12,7 @@ import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.
 import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
 import { FirstIndexes } from './first-indexes.ts';
+import { idWarnings } from './id-warnings.ts';
 import { type DecimalMark, MarkFinder } from './number-cells.ts';
 import { NumberList, TextList } from './packed-lists.ts';
 import { Problems, RowProblem } from './problems.ts';
@@ -69,7 +70,7 @@ export async function planRows(
       return sentence`${rows} both have ${quoted(keyCell!)} in column ${columns}. ${option('--key-column')} needs another value in each row${merge}`;
     }
     if (sameKeyRow === undefined) return null;
-    return sentence`${rows} make the same POST. To send both, give each an id that no later record gets, and name its column with ${option('--key-column')}. To send one call, use ${option('--merge-equal')}`;
+    return sentence`${rows} make the same POST. To send both, give each an id that no later record gets, and name its column with ${option('--key-column')}. ${idWarnings(unit).mergeEqual}`;
   };
 
   for await (const row of source.rows()) {

@@ -19,7 +19,7 @@ t.test('each option of a message becomes the name of its control', async (t) => 
   const equal = inPageWords(await refusal('id,name\n1,a\n1,a\n', { path: '/x' }));
   t.match(
     equal.lines,
-    strictly([/^Row 2 and row 3 .* with “Key columns”\. To send one call, use “Merge equal rows”$/]),
+    strictly([/^Row 2 and row 3 .* with “Key columns”\. Only for an export .* “Merge equal rows” makes/]),
   );
   t.same(equal.controls, ['keyColumn', 'mergeEqual']);
   t.same(inPageWords(await refusal('id;n\na;1,234\n', { path: '/{n:number}' })).controls, ['decimal']);

@@ -86,7 +86,9 @@ export class StrayPosts {
       if (has_headers) this.#withHeaders.set(hashOf(JSON.stringify([path, [...then]])));
     } else {
       // A POST's other columns count only in a batch with this file's name, and only if something is left to recognise the row.
-      const isOfFile = in_named_batch || hasGainedIds || this.#rows.comparedAs !== 'POST';
+      // A file that only has more columns may have got new ids in one of them.
+      const mayHaveNewIds = hasGainedIds || (this.#rows.hasKeyColumn && !isOfRow && common.length === then.size);
+      const isOfFile = in_named_batch || mayHaveNewIds || this.#rows.comparedAs !== 'POST';
       if (body_json === null || !isOfFile || (common.length === 0 && !this.#hasPlaceholder)) return;
     }
     this.#common.set(JSON.stringify(common), common);

@@ -216,6 +216,9 @@ export class Person {
       this.#keepsAnswer = this.#dice.next() < 0.7;
       result = await this.#command(command, table, [...more, ...answer], isInterrupted);
     }
+    // Sluice asks whether POSTs to one URL are updates. These are not.
+    if (result.code === 2 && this.#task.effect === 'creates' && /later run has written to its URL/.test(result.said))
+      result = await this.#command(command, table, [...more, '--yes'], isInterrupted);
     const { code, said, reported, states } = result;
     if (code === 2) this.deadEnds.push(said);
     const { service } = this.#place;

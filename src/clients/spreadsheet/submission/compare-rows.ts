@@ -12,7 +12,7 @@ import type { Decision } from './decide-row.ts';
 import { type HeldChoices, heldListObjections, numbersIn } from './held-lists.ts';
 import { type GatherOptions, gatherCalls, type KnownCalls } from './known-calls.ts';
 import { isSent } from './plan-summary.ts';
-import { decideWithGuards, type GuardedRow, type GuardOptions } from './row-guards.ts';
+import { decideWithGuards, type GuardedRow, type GuardOptions, whyOwnCallStays } from './row-guards.ts';
 import { hasRows, type OwnKeys, type PlannedSubmission } from './submission.ts';
 import { findUndoneRows } from './undone-rows.ts';
 
@@ -75,7 +75,7 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
     : new Set<number>();
   const isInOrder =
     known.overwrites.hasUnorderedCalls && (await isFifo(client!, submission.defaults, submission.signal));
-  const wantedAt = unlessBlocked(decider(calls, known, undone, { ...options, isFifo: isInOrder }), known);
+  const wantedAt = unlessBlocked(decider(calls, known, undone, { ...options, isFifo: isInOrder }), known, options);
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known.rows.first, options.first);
   const listedToRetry = numbersIn(options.retryHeld);
   return { submission, own, options: given, known, listObjections, listedToRetry, undone, wantedAt, rowAt };
@@ -150,7 +150,11 @@ function decider(
  * A run without a service sends only its own calls. So a row would wait for ever behind another file's unfinished call
  * with its ordering key, unless this run ends that call.
  */
-function unlessBlocked(rowAt: (index: number) => PlannedRow, { rows, otherOpenCalls }: KnownCalls): typeof rowAt {
+function unlessBlocked(
+  rowAt: (index: number) => PlannedRow,
+  { rows, otherOpenCalls }: KnownCalls,
+  { replace }: PlanOptions,
+): typeof rowAt {
   if (otherOpenCalls.size === 0) return rowAt;
   const left = new Map(otherOpenCalls);
   for (const [index, order] of rows.orders.entries()) {
@@ -163,7 +167,8 @@ function unlessBlocked(rowAt: (index: number) => PlannedRow, { rows, otherOpenCa
   return (index) => {
     const row = rowAt(index);
     if (!isSent(row.decision) || (left.get(rows.orders[index]!) ?? 0) <= 0) return row;
-    const why = row.decision.action === 'send' && row.call?.state === 'waiting' ? 'waiting' : 'behind';
+    const isOwn = row.decision.action === 'send' && row.call?.state === 'waiting';
+    const why = isOwn ? whyOwnCallStays(row.call!, { replace }) : 'behind';
     return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why } };
   };
 }

@@ -53,8 +53,11 @@ function guardUnfiltered(decision: Decision, { isUnfiltered }: GuardedRow): Deci
 
 /** The earlier call stays if it may be for another store, or if a replacement would drop a write or pass a later call. */
 function guardReplacement(decision: Decision, row: GuardedRow, { held }: GuardOptions): Decision {
+  if (row.call === undefined) return decision;
+  const { state, match, writesMore, hasOtherHeaders, hasUnknownHeaders, isOrdered, isOvertaken } = row.call;
+  const advisesReplace = decision.action === 'report' && decision.why === 'waiting';
+  if (advisesReplace && (hasOtherHeaders || hasUnknownHeaders)) return { ...decision, why: 'headers' };
   if (decision.action !== 'replace') return decision;
-  const { state, match, writesMore, hasOtherHeaders, hasUnknownHeaders, isOrdered, isOvertaken } = row.call!;
   const isPost = row.method === 'POST';
   // The user has asked to send this very POST again, perhaps because a header was wrong.
   const isRepeat = isPost && (held === 'retry' || (state === 'failed' && match === 'same'));
@@ -75,7 +78,8 @@ function guardOrder(decision: Decision, { call, unorderedCall }: GuardedRow, opt
   return endsOwnCall ? decision : { ...decision, action: 'report', why: whyOwnCallStays(call!, options) };
 }
 
-function whyOwnCallStays(call: KnownCall, { replace, isSubmit }: GuardOptions): NotSent {
+/** It advises `--replace` only if that option would cancel the call. */
+export function whyOwnCallStays(call: KnownCall, { replace, isSubmit }: GuardOptions): NotSent {
   if (call.state === 'running') return 'running';
   if (isInDoubt(call)) return isSubmit ? 'behind' : 'held';
   return replace || call.writesMore || call.hasOtherHeaders ? 'behind' : 'waiting';

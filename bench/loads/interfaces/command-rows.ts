@@ -28,7 +28,7 @@ async function prepareRun({ scene, api }: Build, size: number, id: string): Prom
   return async (meter) => {
     const target = await scene.stage.createEmptyDatabase(id);
     const out = join(scene.stage.folder, `${crypto.randomUUID()}.csv`);
-    const args = ['--to', `POST ${api.url}/products`, '--add', 'id=/id', '--out', out];
+    const args = ['--to', `POST ${api.url}/products`, '--key-column', 'sku', '--add', 'id=/id', '--out', out];
     api.calls = 0;
     await meter.measureCommand(['run', file, ...args, '--database', target.connectionString]);
     expectCount('calls', api.calls, size);

@@ -158,7 +158,8 @@ t.test('responses', async (t) => {
     const url = await prefixNginx.start(t, site.address);
     const folder = t.testdir({ 'rows.csv': 'id\n7\n' });
     site.api.seen.length = 0;
-    await sluice({ url, folder }, ['run', 'rows.csv', '--upstream', 'api', '--path', '/rows/{id}', '--out', 'out.csv']);
+    const calls = ['--upstream', 'api', '--path', '/rows/{id}', '--key-column', 'id'];
+    await sluice({ url, folder }, ['run', 'rows.csv', ...calls, '--out', 'out.csv']);
     t.strictSame(
       site.api.seen.map((call) => call.url),
       ['/rows/7'],

@@ -59,7 +59,7 @@ function checkLog(t: Test, { api }: Site, rows: ReturnType<typeof makeRows>): vo
 async function checkRun(t: Test, site: Site, url: string, size: Size): Promise<void> {
   const rows = makeRows(size);
   const folder = t.testdir({ 'rows.csv': `id,text\n${rows.map(({ id, text }) => `${id},${text}\n`).join('')}` });
-  const calls = ['--upstream', 'api', '--method', 'POST', '--path', '/rows/{id}'];
+  const calls = ['--upstream', 'api', '--method', 'POST', '--path', '/rows/{id}', '--key-column', 'id'];
   const result = ['--add', 'answered=/path', '--out', 'result.csv'];
   await t.resolves(sluice({ url, folder }, ['run', 'rows.csv', '--strict', ...calls, ...result]));
   checkLog(t, site, rows);

@@ -21,7 +21,9 @@ t.test('after a kill of `sluice run`, no row reaches nginx twice, and only calls
   const run = await tableRun(t, program);
   run.writeRows(1, rows);
   const to = `POST http://127.0.0.1:${nginx.port}/customers/{id}`;
-  const flags = `--add new_id=/id --out result.csv --rate 1000/s --concurrency ${concurrency}`.split(' ');
+  const flags = `--key-column id --add new_id=/id --out result.csv --rate 1000/s --concurrency ${concurrency}`.split(
+    ' ',
+  );
   const start = () => startIn(t, run.folder, [program, 'run', 'rows.csv', '--to', to, ...flags]);
 
   const { child, ended } = start();

@@ -27,7 +27,7 @@ async function setup(t: Test) {
   );
   // A run sends its first row alone.
   run.writeRows(0, inFlight);
-  const options = `--out result.csv --concurrency ${inFlight} --timeout ${hangMs / 1000}s`;
+  const options = `--key-column id --out result.csv --concurrency ${inFlight} --timeout ${hangMs / 1000}s`;
   return {
     ...run,
     runCommand: [...sluice, 'run', 'rows.csv', '--to', `POST ${run.origin}/customers/{id}`, ...options.split(' ')],

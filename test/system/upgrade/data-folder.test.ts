@@ -19,6 +19,7 @@ t.test('after an upgrade, a table sends only its corrected row', needsCommit(pre
   const expectRun = async ({ name, kind, api, result }, main: string, args: string[], expected: object) => {
     const options = ['--to', `${kind.method} ${api.url}${pathOf(kind)}`, '--add', 'new_id=/id', '--out', result];
     if (kind.hasKey) options.push('--key-column', 'id');
+    else if (kind.method === 'POST' && main === current) options.push('--merge-equal');
     const { code, stderr } = await startIn(t, folder, [main, 'run', ...args, ...options]).ended;
     const states = (await readSheet(result)).rows.map(({ state }) => state);
     t.strictSame({ code, calls: api.calls.length, states }, expected, name, { args, stderr });

@@ -24,7 +24,7 @@ async function setup(t: Test) {
     const target = ['--to', `POST ${api.url}${path}`, '--database', connectionString];
     const args = [join(folder, file), ...target, '--out', join(folder, out), ...options];
     const { code, stderr } = await (main === current
-      ? runHere(args)
+      ? runHere([...args, '--merge-equal'])
       : startIn(t, folder, [main, 'run', ...args]).ended);
     t.equal(code, 0, `${file} to ${path} exits with 0`, { stderr });
     const calls = api.seen.splice(0).map(({ method, url, body }) => `${method} ${url} ${body}`);

@@ -137,7 +137,7 @@ t.test('a table is submitted with its templates, and a dry run before it stores 
   const table = await file('table.csv', 'ID;Amount\r\n007;1.234,50\r\na/b;2\r\n');
   const body = await file('body.json', '{\n "amount": "{amount:number}"\n}\n');
   const args = ['submit', table, '--upstream', 'api', '--method', 'PUT', '--path', '/c/{id}', '--body', `@${body}`];
-  args.push('--header', 'X-Token: t-{id}');
+  args.push('--header', 'X-Token: t-{id}', '--ordering-key', '/c/{id}');
   const dry = await run(...args, '--dry-run').ended;
   t.match(
     dry,
@@ -158,10 +158,10 @@ t.test('a server that is not Sluice and answers 200 is named, and a dry run does
   const page = '<html><title>My shop</title></html>';
   const server = createServer(({ url }, response) => response.end(url!.startsWith('/json') ? '{}' : page));
   const url = `http://127.0.0.1:${await listen(t, server)}`;
-  const args = [await file('table.csv', 'id\n1\n'), '--upstream', 'api', '--path', '/c'];
+  const args = [await file('table.csv', 'id\n1\n'), '--upstream', 'api', '--path', '/c', '--key-column', 'id'];
   const dry = await run('submit', ...args, '--dry-run', '--url', `${url}/json`).ended;
   t.match(dry, strictly({ code: 0, stdout: containing('the expected time is unknown') }));
-  const sync = ['sync', ...args, '--key-column', 'id', '--state', `${args[0]}.sync`, '--new'];
+  const sync = ['sync', ...args, '--state', `${args[0]}.sync`, '--new'];
   t.match(
     await run(...sync, '--url', url).ended,
     strictly({ code: 4, stderr: containing('a web page from a proxy or another server (My shop)') }),

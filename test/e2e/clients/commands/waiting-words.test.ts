@@ -38,7 +38,7 @@ t.test('when a daily quota is spent, run says so on stderr and in the waiting ro
   };
   const out = join(folder, 'out.csv');
   const signal = AbortSignal.any([interrupt.signal, AbortSignal.timeout(15_000)]);
-  const running = runFile(join(folder, 'rows.csv'), { ...defaults, url, out }, view, signal);
+  const running = runFile(join(folder, 'rows.csv'), { ...defaults, url, out, keyColumn: 'id' }, view, signal);
   await once(shown, 'progress');
   // The job is ready again, so no count of the batch changes.
   const { jobs } = await claimJobs(database, { workerId, slots: 1 });
@@ -64,7 +64,7 @@ t.test('run says that the API is working, waits for it, and ends with its messag
   const [stored, working] = ['2 ready', '2 that the API is working on'].map((words) => once(shown, words));
   const over = new AbortController();
   t.teardown(() => over.abort());
-  const options = { ...defaults, url, out: join(folder, 'out.csv') };
+  const options = { ...defaults, url, out: join(folder, 'out.csv'), keyColumn: 'id' };
   const running = runFile(join(folder, 'rows.csv'), options, view, over.signal);
   await stored;
   await work(accepted);

@@ -22,6 +22,7 @@ async function setup(t: Test, origin: string, rows: number, text = 'a') {
   const file = join(folder, 'rows.csv');
   const { connectionString } = await createTestDatabase(t);
   const args = ['--to', `${origin}/x`, '--database', connectionString, '--out', join(folder, 'out.csv')];
+  args.push('--key-column', 'id');
   const run = async (...more: string[]) => {
     const command = runOptions(new Command())
       .exitOverride()

@@ -34,9 +34,10 @@ async function setup(t: Test, answer = '{}') {
   /** Returns the exit code, and the number of calls that the API got. */
   const run = async (file: string, token: string, ...more: string[]) => {
     const args = ['--to', to, '--database', connectionString, '--out', join(folder, `out-${file}`)];
+    const id = /^(items|batch)/.test(file) || more.includes('--key-column') ? [] : ['--merge-equal'];
     const command = runOptions(new Command())
       .exitOverride()
-      .parse([...args, '--header', `X-Key: ${token}`, ...more], { from: 'user' });
+      .parse([...args, ...id, '--header', `X-Key: ${token}`, ...more], { from: 'user' });
     [calls, said] = [0, []];
     const view = { show() {}, end() {}, say: (line: string) => void said.push(line) };
     try {

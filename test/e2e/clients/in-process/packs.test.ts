@@ -87,6 +87,8 @@ t.test('each row gets its own element, and a second run sends nothing', async (t
     '--preset',
     'hubspot',
     '--packs',
+    '--key-column',
+    'id',
     '--body',
     '@body.json',
     '--add',

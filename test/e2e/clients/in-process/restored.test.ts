@@ -18,7 +18,7 @@ t.test('the unfinished rows of the backup are held until the user retries them',
   const { connectionString, database } = await createTestDatabase(t);
   const run = (signal: AbortSignal, ...more: string[]) => {
     const args = ['--to', `${api.url}/people`, '--database', connectionString, '--out', join(folder, 'out.csv')];
-    const command = runOptions(new Command()).parse([...args, ...more], { from: 'user' });
+    const command = runOptions(new Command()).parse([...args, '--key-column', 'name', ...more], { from: 'user' });
     return runFile(join(folder, 'a.csv'), command.opts(), { show() {}, end() {}, say() {} }, signal);
   };
   await run(interrupt.signal, '--rate', '1/h');

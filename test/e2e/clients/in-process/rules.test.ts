@@ -72,10 +72,11 @@ t.test('a mistyped --expect holds POSTs and stops the run, and its correction se
   const program = programFile();
   const run = await tableRun(t, program);
   const { connectionString } = await createTestDatabase(t);
-  const command = [program, 'run', 'rows.json', '--to', `${run.origin}/c/{id}`, '--out', 'out.ndjson', '--expect'];
+  const command = [program, 'run', 'rows.json', '--to', `${run.origin}/c/{id}`, '--key-column', 'id'];
   async function start(rows: number, pointer: string) {
     writeFileSync(join(run.folder, 'rows.json'), JSON.stringify(Array.from({ length: rows }, (_, id) => ({ id }))));
-    const ended = await startIn(t, run.folder, [...command, pointer, '--database', connectionString]).ended;
+    const options = ['--out', 'out.ndjson', '--expect', pointer, '--database', connectionString];
+    const ended = await startIn(t, run.folder, [...command, ...options]).ended;
     const lines = readFileSync(join(run.folder, 'out.ndjson'), 'utf8').trim().split('\n');
     return { ...ended, held: lines.filter((line) => JSON.parse(line).state === 'held').length };
   }
@@ -109,7 +110,7 @@ t.test("a run proposes no rule that repeats its POSTs after a firewall's page, a
   });
   writeFileSync(join(run.folder, 'rows.csv'), `id\n${Array.from({ length: 12 }, (_, at) => `${at}\n`).join('')}`);
   const command = [program, 'run', 'rows.csv', '--to', `POST ${run.origin}/orders/{id}`, '--out', 'result.csv'];
-  const { stdout, stderr } = await startIn(t, run.folder, command, {}).ended;
+  const { stdout, stderr } = await startIn(t, run.folder, [...command, '--key-column', 'id'], {}).ended;
   t.equal(run.result().filter((row) => row.includes('failed,403')).length, 6);
   t.notMatch(stdout + stderr, /throttle/);
 });

@@ -20,15 +20,21 @@ export const classify: Task = {
   method: 'POST',
   path: '/chat',
   effect: 'creates',
-  options: ['--body', '{"prompt":"Classify: {id} {tier}"}'],
+  options: ['--body', '{"prompt":"Classify: {id} {tier}"}', '--merge-equal'],
   body: ({ id, tier }) => ({ prompt: `Classify: ${id} ${tier}` }),
 };
 
 export const tasks: readonly Task[] = [
   classify,
-  { method: 'POST', path: '/tickets', effect: 'creates', ...wholeRow },
+  { method: 'POST', path: '/tickets', effect: 'creates', ...wholeRow, options: ['--merge-equal'] },
   { method: 'POST', path: '/invoices', effect: 'creates', ...wholeRow, options: ['--key-column', 'id'] },
-  { method: 'POST', path: '/customers/{id}', effect: 'updates', ...onlyTier },
+  {
+    method: 'POST',
+    path: '/customers/{id}',
+    effect: 'updates',
+    ...onlyTier,
+    options: [...onlyTier.options, '--merge-equal'],
+  },
   {
     method: 'POST',
     path: '/accounts/{id}',

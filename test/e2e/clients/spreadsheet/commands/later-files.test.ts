@@ -20,7 +20,7 @@ const worker = await startWorker(thisFile, { ...intake, awake: true });
 let upstreams = 0;
 
 /** The API refuses a body with `bad`, and gives no answer to one with `lost`. */
-async function setup(t: Test, method = 'POST', path = '/payments') {
+async function setup(t: Test, method = 'POST', path = '/payments', id = method === 'POST' ? ['--merge-equal'] : []) {
   const api = await startRecordingApi(t, (response, { body }) => {
     if (body.includes('lost')) response.destroy();
     else response.writeHead(body.includes('bad') ? 422 : 200).end('{}');
@@ -29,7 +29,7 @@ async function setup(t: Test, method = 'POST', path = '/payments') {
   await intake.putUpstream(upstream, { base_url: api.url, allow_private_addresses: true, on_unknown: 'hold' });
   const folder = t.testdir();
   const [file, out] = [join(folder, 'in.csv'), join(folder, 'out.csv')];
-  const args = [file, '--url', url, '--upstream', upstream, '--method', method, '--path', path];
+  const args = [file, '--url', url, '--upstream', upstream, '--method', method, '--path', path, ...id];
   const sent = () =>
     api.seen.splice(0).map(({ method, body }) => Object.values(JSON.parse(body || '{}')).join() || method);
   async function isIdle() {
@@ -52,23 +52,17 @@ async function setup(t: Test, method = 'POST', path = '/payments') {
     await eventually('no call waits', isIdle);
     return { ...ended, sent: sent().sort() };
   }
-  /** @param hasCalledSince the calls keep their times, as if they had waited so long for a quota */
-  async function pass(days: number, hasCalledSince = false) {
+  async function pass(days: number) {
     const back = (column: string) => `${column} = ${column} - $2 * interval '1 day'`;
     for (const statement of [
       `update sluice.jobs set ${back('created_at')} where upstream = $1`,
       `update sluice.batches set ${back('created_at')}, ${back('renewed_at')} where $1 = any (upstreams)`,
-      ...(hasCalledSince
-        ? []
-        : [
-            `update sluice.attempts set ${back('ended_at')} where job_id in (select id from sluice.jobs where upstream = $1)`,
-          ]),
+      `update sluice.attempts set ${back('ended_at')} where job_id in (select id from sluice.jobs where upstream = $1)`,
     ])
       await intake.database.query(statement, [upstream, days]);
   }
   const control = (verb: 'pause' | 'resume') => intake.request('POST', `/admin/upstreams/${upstream}/${verb}`);
-  const batches = async () => (await intake.get<{ items: unknown[] }>('/v1/batches?limit=1000')).body.items.length;
-  return { run, runUntil, enqueue, submit, control, pass, batches, output: () => readFile(out, 'utf8') };
+  return { run, runUntil, enqueue, submit, control, pass, output: () => readFile(out, 'utf8') };
 }
 
 const price = (value: number | string) => `id,price\n1,${value}\n2,5\n`;
@@ -93,7 +87,9 @@ t.test('submit deletes a record again that was written since', async (t) => {
   t.same((await submit('id\n1\n')).sent, ['DELETE']);
   t.same((await submit('id,price\n1,7\n', ['--method', 'PUT'])).sent, ['7']);
   t.same((await submit('id\n1\n')).sent, ['DELETE']);
-  t.same((await submit('id,price\n1,7\n', ['--method', 'POST', '--path', '/products'])).sent, ['1,7']);
+  t.same((await submit('id,price\n1,7\n', ['--method', 'POST', '--path', '/products', '--key-column', 'id'])).sent, [
+    '1,7',
+  ]);
   t.match(await submit('id\n1\n'), strictly({ code: 2, stderr: /a later POST .* add --undone send/ }));
   t.same((await submit('id\n1\n', ['--undone', 'send'])).sent, ['DELETE']);
 });
@@ -147,7 +143,7 @@ t.test('submit drops no write that still waits in a FIFO queue', async (t) => {
   t.same((await submit(status('open'), ['--queue', 'in-order'])).sent, ['open', 'open', 'paid']);
 });
 
-t.test('a key that cannot read the earlier calls stops a table of PATCHes, but none of POSTs', async (t) => {
+t.test('a key that cannot read the earlier calls stops a table, unless the id of a POST is its request', async (t) => {
   const adminKey = 'bootstrap-key-of-the-tests';
   const guarded = await createTestApp(t, (await useIntake(t)).database, { adminKey });
   const baseUrl = await guarded.app.listen({ host: '127.0.0.1', port: 0 });
@@ -160,44 +156,49 @@ t.test('a key that cannot read the earlier calls stops a table of PATCHes, but n
     startProgram(t, ['submit', file, ...target, ...more], { env }).ended;
   t.match(await submit(env, 'PATCH'), strictly({ code: 2, stderr: /the scope read/ }));
   t.match(await submit(env, 'PATCH', '--yes'), strictly({ code: 0, stdout: /accepted 2/ }));
-  t.match(await submit(env, 'POST'), strictly({ code: 0, stdout: /accepted 2/ }));
+  t.match(await submit(env, 'POST', '--key-column', 'id'), strictly({ code: 2, stderr: /the scope read/ }));
+  t.match(await submit(env, 'POST', '--merge-equal'), strictly({ code: 0, stdout: /accepted 2/ }));
   const { stdout } = await submit({}, 'PATCH', '--json');
   t.match(JSON.parse(stdout), strictly({ batch_id: null, error: { code: 'unauthorized' }, exit_code: 4 }));
 });
 
 const payments = (...rows: string[]) => `for,amount\n${rows.join('\n')}\n`;
 const [january, february] = [payments('rent,400', 'gas,61'), payments('rent,400', 'gas,58')];
-const objection = /row 2: not sent, because an earlier run made the same POST.*--merge-equal.*--again.*--key-column/;
 
-t.test("an equal POST in the next month's file stops the run, until an option says what it is", async (t) => {
+for (const command of ['run', 'submit'] as const) {
+  t.test(`${command} sends no POST without an id, and with --merge-equal skips an equal one at any time`, async (t) => {
+    const { run, submit, pass } = await setup(t, 'POST', '/payments', []);
+    const send = (table: string, ...more: string[]) => (command === 'run' ? run(table, ...more) : submit(table, more));
+    t.match(
+      await send(january),
+      strictly({ stderr: /needs an id.*--key-column.*--merge-equal/s, sent: { length: 0 } }),
+    );
+    for (const [days, table, sent] of [
+      [0, january, ['gas,61', 'rent,400']],
+      [1, january, []],
+      [9, february, ['gas,58']],
+    ] as const) {
+      await pass(days);
+      const ended = await send(table, '--merge-equal');
+      t.same([ended.code, ended.sent], [0, sent]);
+    }
+  });
+}
+
+t.test('a dry run of submit needs no id either, if the upstream may repeat the POST', async (t) => {
+  const { enqueue } = await setup(t, 'POST', '/chat', []);
+  await intake.putUpstream('model', { resend_paths: ['/chat'], paused: true });
+  for (const more of [['--dry-run'], []]) t.equal((await enqueue(january, ['--upstream', 'model', ...more])).code, 0);
+});
+
+t.test('--again sends an equal POST once more', async (t) => {
   const { run } = await setup(t);
   await run(january);
-  t.match(await run(february), strictly({ stderr: objection, sent: { length: 0 } }));
   t.same((await run(february, '--again')).sent, ['gas,58', 'rent,400']);
   t.match(await run(february), strictly({ code: 0, sent: { length: 0 } }), 'that file again');
-  t.same((await run(payments('rent,400', 'tax,9'), '--merge-equal')).sent, ['tax,9']);
 });
 
-t.test('submit stops at such a POST too', async (t) => {
-  const { submit } = await setup(t);
-  await submit(january);
-  t.match(await submit(february), strictly({ code: 2, stderr: objection, sent: { length: 0 } }));
-  t.same((await submit(february, ['--merge-equal'])).sent, ['gas,58']);
-});
-
-t.test('a file that comes again after eight days stops the run, unless it was submitted in between', async (t) => {
-  const { run, pass } = await setup(t);
-  await run(payments('rent,400'));
-  for (const week of [1, 2, 3]) {
-    await pass(7);
-    t.equal((await run(payments('rent,400'), '--merge-equal')).code, 0, `week ${week}`);
-  }
-  await pass(8);
-  for (const time of ['first', 'second'])
-    t.match(await run(january), strictly({ stderr: objection, sent: { length: 0 } }), `the ${time} try`);
-});
-
-t.test('within eight days, a file that is resumed, repeated, longer or mended raises nothing', async (t) => {
+t.test('a file that is resumed, repeated, longer or mended raises nothing', async (t) => {
   const { run, pass } = await setup(t);
   const steps = [
     [payments('rent,400', 'gas,bad', 'tax,9'), ['rent,400'], '--first', '1'],
@@ -224,7 +225,7 @@ t.test('a key column, --updates and a result as the input raise nothing later ei
   await pass(28);
   t.equal((await run('for,amount\nfee,2\n', '--key-column', 'for')).code, 0);
   t.equal((await run(`${header}\n${row}\n`)).code, 0);
-  t.equal((await run(february, '--updates')).code, 0);
+  t.equal((await run(february, '--updates', '--ordering-key', 'none')).code, 0);
 });
 
 const invoices = (...rows: string[]) => `mail,amount,due,paid\n${rows.join('\n')}\n`;
@@ -263,16 +264,19 @@ t.test('rows of a saved result that show a success are counted as not sent, and 
   t.match(await run(corrected, '--columns', 'same'), strictly({ code: 0, stdout: /3 complete answers/ }));
 });
 
-for (const options of [[], ['--merge-equal'], ['--key-column', 'mail']]) {
-  t.test(`submit ${options.join(' ')} stops at a file that a spreadsheet has saved again`, async (t) => {
-    const { submit } = await setup(t);
-    await submit(exported, options);
-    t.match(await submit(resaved, options), strictly({ code: 2, stderr: asksForColumns, sent: { length: 0 } }));
-    const same = await submit(resaved, [...options, '--columns', 'same', '--json']);
-    t.same([same.code, same.sent], [0, [mended]]);
-    const passed = await submit(resaved, [...options, '--yes', '--json']);
-    t.same([passed.sent, JSON.parse(passed.stdout).batch_id], [[], JSON.parse(same.stdout).batch_id]);
-    t.equal((await submit(resaved, [...options, '--columns', 'new'])).sent.length, 2);
+for (const id of [['--merge-equal'], ['--key-column', 'mail']]) {
+  t.test(`submit ${id.join(' ')} sends only the corrected row of a file that was saved again`, async (t) => {
+    const { submit } = await setup(t, 'POST', '/payments', id);
+    await submit(exported);
+    const second = await submit(resaved, ['--yes']);
+    t.same([second.code, second.sent], [1, [mended]]);
+    t.match(second, strictly({ stderr: asksForColumns }));
+    const same = await submit(resaved, ['--columns', 'same', '--json']);
+    t.same([same.code, same.sent], [0, []]);
+    const again = await submit(resaved, ['--columns', 'same', '--json']);
+    t.same([again.sent, JSON.parse(again.stdout).batch_id], [[], JSON.parse(same.stdout).batch_id]);
+    const anew = await submit(resaved, ['--columns', 'new']);
+    t.same([anew.code, anew.sent.length], id.includes('mail') ? [1, 0] : [0, 2], 'a known id is no new row');
   });
 }
 
@@ -280,7 +284,7 @@ t.test('submit does not double a POST that still waits in its earlier form', asy
   const { enqueue, submit, control } = await setup(t);
   await control('pause');
   await enqueue(payments('rent,12.50'), []);
-  t.equal((await enqueue(payments('rent,12.5'), [])).code, 2);
+  t.equal((await enqueue(payments('rent,12.5'), [])).code, 1);
   await control('resume');
   t.same((await submit(payments('rent,12.5'), ['--columns', 'same'])).sent, ['rent,12.50']);
 });
@@ -291,7 +295,7 @@ t.test('a cell is recognised in the path, in a list and in a longer text, and af
   await run('id,price,due,for\n007,12.50,2027-01-31,rent\n008,2.00,2027-01-31,lost\n', ...body);
   const second = await run('id,price,due,for\n7,12.5,31.01.27,rent\n8,2,31.01.27,lost\n', ...body);
   t.same(second.sent, []);
-  t.match(second.stderr, /row 2 is not sent, .*--columns same/);
+  t.match(second.stderr, /rows 2, 3 are not sent, .*--columns same/);
 });
 
 t.test('real second payments are sent', async (t) => {
@@ -335,82 +339,6 @@ t.test("a file that was saved again and has grown sends February's payment, in e
   }
 });
 
-const daysAgo = (days: number) => new Date(Date.now() - days * 86_400_000).toISOString().slice(0, 10);
-const finished = /rows 2, 3: not sent, .* that run, on (\S+), sent all rows.*--merge-equal sends nothing.*--again/;
-
-t.test("next week's equal file stops each run, until an option says what it is", async (t) => {
-  const { run, pass } = await setup(t);
-  const days = [daysAgo(7)];
-  await run(january);
-  days.push(daysAgo(7));
-  await pass(11.5 / 24);
-  t.equal((await run(january, '--strict')).code, 0, 'not within twelve hours');
-  await pass(1 / 24);
-  t.match(await run(january), strictly({ stderr: finished, sent: { length: 0 } }));
-  await pass(7 - 12.5 / 24);
-  for (const time of ['first', 'second']) t.ok(days.includes(finished.exec((await run(january)).stderr)![1]!), time);
-  t.match(await run(january, '--merge-equal'), strictly({ code: 0, sent: { length: 0 } }));
-  t.same((await run(january, '--again')).sent, ['gas,61', 'rent,400']);
-  await pass(7);
-  t.match(await run(january), strictly({ stderr: finished, sent: { length: 0 } }), 'and the week after that');
-});
-
-t.test(
-  'a run that has waited long for its quota writes its output again, for an hour after its last call',
-  async (t) => {
-    for (const days of [14 / 24, 9]) {
-      const { run, pass, output } = await setup(t);
-      await run(january);
-      await pass(days, true);
-      await pass(0.9 / 24);
-      t.match(await run(january), strictly({ code: 0, sent: { length: 0 } }));
-      t.match(await output(), /rent,400,succeeded/);
-      await pass(0.2 / 24);
-      t.match(
-        (await run(january)).stderr,
-        /--merge-equal sends nothing for such rows, and gives them their earlier answers/,
-      );
-    }
-  },
-);
-
-for (const command of ['run', 'submit'] as const) {
-  t.test(
-    `${command} sends the new row of an export after ten quiet days, and is silent once it has grown`,
-    async (t) => {
-      const { pass, batches, [command]: send } = await setup(t);
-      await send(january);
-      const before = await batches();
-      for (const day of [5, 10]) {
-        await pass(5);
-        t.match(await send(january), strictly({ stderr: finished, sent: { length: 0 } }), `day ${day}`);
-      }
-      t.equal(await batches(), before + 1, 'all renewals share a batch');
-      const grown = `${january}tax,9\n`;
-      for (const [days, table, sent] of [
-        [1, grown, ['tax,9']],
-        [1, grown, []],
-        [4, grown, []],
-        [5, grown, []],
-        [1, `${grown}fee,2\n`, ['fee,2']],
-      ] as const) {
-        await pass(days);
-        const ended = await send(table);
-        t.same([ended.code, ended.sent], [0, sent]);
-      }
-    },
-  );
-}
-
-t.test('a dry run renews no key', async (t) => {
-  const { run, pass } = await setup(t);
-  await run(january);
-  await pass(5);
-  t.match(await run(january, '--dry-run', '--strict'), strictly({ stderr: finished }));
-  await pass(5);
-  t.match((await run(`${january}tax,9\n`)).stderr, /no row of this file was submitted after/);
-});
-
 t.test('a run that was killed goes on the next day, and so does a file whose refused row is mended', async (t) => {
   const { run, runUntil, pass, control } = await setup(t);
   await control('pause');
@@ -432,7 +360,7 @@ for (const [method, path, ...options] of [
   ['POST', '/people', '--key-column', 'name'],
 ] as const) {
   t.test(`submit objects to a sparse last record only until its ${method} was sent`, async (t) => {
-    const { submit } = await setup(t, method, path);
+    const { submit } = await setup(t, method, path, []);
     const people = (more = '') => `name,email,city\nAda,ada@example.com,Rome\nBo,bo@example.com,Oslo\n${more}Cy,,\n`;
     const night = (table: string, ...more: string[]) => submit(table, [...options, '--empty', 'null', ...more]);
     t.equal((await night(people(), '--yes')).sent.length, 3);

@@ -82,14 +82,10 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     return runHere([file, ...args, '--out', join(folder, 'out.csv'), ...more], stop.signal, () => stop.abort());
   }
   /** Submits the rows as a version without ordering keys does. */
-  async function submitUnordered(table: string, idempotencyKey?: string, queue?: string) {
+  async function submitUnordered(table: string, idempotencyKey?: string) {
     const { calls } = await plan(table, { scope: upstream, method, path: '/{id}' });
-    const defaults = { upstream, ...(queue && { queue }) };
-    const options = {
-      defaults,
-      ...(queue && { name: 'monday.csv' }),
-      idempotencyKey: idempotencyKey ?? submissionKey(calls, defaults),
-    };
+    const defaults = { upstream };
+    const options = { defaults, idempotencyKey: idempotencyKey ?? submissionKey(calls, defaults) };
     await Array.fromAsync(client.submitLines(calls.lines, options));
   }
   const sent = () => api.seen.map(({ body }) => Object.values(JSON.parse(body || '{}')).join());
@@ -99,16 +95,6 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     worker.wake();
     await eventually('the call was made', async () => !nextFault && (await has('running')) === (fault === 'slow'));
     return ended;
-  }
-  /** The call of `submitUnordered` gets a 500, and its retry waits in a paused queue. */
-  async function failUnordered(table: string, queue: string) {
-    await intake.putQueue(queue, {});
-    nextFault = 'error';
-    await submitUnordered(table, undefined, queue);
-    worker.wake();
-    await eventually('the call was made', async () => !nextFault && !(await has('running')));
-    await intake.putQueue(queue, { paused: true });
-    await control('resume');
   }
   /** Lets all calls end, and returns what the API has then. */
   async function finish() {
@@ -127,7 +113,6 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     nameFile,
     submit,
     submitUnordered,
-    failUnordered,
     run,
     beginRun,
     submitWith,
@@ -239,28 +224,36 @@ t.test('a row is sent although its older call ends during the upload', async (t)
   t.same(await finish(), { '/1': { price: '8' } });
 });
 
-t.test('the rows of a bulk endpoint wait neither for each other, nor for other files', async (t) => {
-  for (const options of [
-    ['--path', '/bulk'],
-    ['--path', '/shops/{shop}/items', '--same-url', 'send'],
-    ['--path', '/shops/{shop}', '--body', '[{"id":"{id}"}]', '--same-url', 'send'],
-  ]) {
-    const { control, jobs, submit } = await setup(t);
-    await control('pause');
-    t.equal((await submit('shop,id\na,1\na,2\n', ...options)).code, 0);
-    t.same(
-      (await jobs()).map((job) => job.ordering_key),
-      [null, null],
-    );
-    t.equal((await submit('shop,id\na,3\n', ...options)).code, 0);
-  }
-});
+t.test(
+  'with --ordering-key none, the rows of a bulk endpoint wait neither for each other, nor for other files',
+  async (t) => {
+    for (const options of [
+      ['--path', '/bulk'],
+      ['--path', '/shops/{shop}/items', '--same-url', 'send'],
+      ['--path', '/shops/{shop}', '--body', '[{"id":"{id}"}]', '--same-url', 'send'],
+    ]) {
+      const { control, jobs, submit } = await setup(t);
+      await control('pause');
+      options.push('--ordering-key', 'none');
+      t.equal((await submit('shop,id\na,1\na,2\n', ...options)).code, 0);
+      t.same(
+        (await jobs()).map((job) => job.ordering_key),
+        [null, null],
+      );
+      t.equal((await submit('shop,id\na,3\n', ...options)).code, 0);
+    }
+  },
+);
 
 t.test('the key cell tells the records at one URL apart', async (t) => {
-  for (const path of ['/bulk', '/shops/{shop}', '/shops/{shop}/items']) {
+  for (const [path, ...more] of [
+    ['/bulk'],
+    ['/shops/{shop}', '--ordering-key', '/shops/{shop}/{id}'],
+    ['/shops/{shop}/items'],
+  ] as const) {
     const { control, jobs, submit } = await setup(t);
     await control('pause');
-    const options = ['--path', path, '--key-column', 'id', '--same-url', 'send'];
+    const options = ['--path', path, '--key-column', 'id', '--same-url', 'send', ...more];
     for (const value of [1, 2]) await submit(`shop,id,price\na,1,${value}\na,2,${value}\n`, ...options);
     const keys = (await jobs()).map((job) => job.ordering_key);
     t.same([keys.length, new Set(keys).size], [4, 2], path);
@@ -283,25 +276,27 @@ t.test('an open call without the ordering key keeps its row back, and its file g
   t.same(sent(), ['10,3', '8']);
 });
 
-t.test('submit sends each header and each URL of a key cell', async (t) => {
+t.test('submit sends each header, and the new URL of a key cell when its earlier call has ended', async (t) => {
   const { control, submit, finish, api } = await setup(t, 'PUT');
   await control('pause');
   for (const [shop, value] of Object.entries({ eu: 9, us: 8 }))
     t.equal((await submit(price(value), '--header', `X-Shop: ${shop}`)).code, 0);
-  for (const id of [2, 3]) t.equal((await submit(`line,id\n1,${id}\n`, '--key-column', 'line')).code, 0);
+  const line = (id: number) => submit(`line,id\n1,${id}\n`, '--key-column', 'line');
+  t.equal((await line(2)).code, 0);
+  t.match(await line(3), strictly({ code: 1, stderr: /row 2 was edited and is not sent.*--replace/ }));
+  await finish();
+  t.equal((await line(3)).code, 0);
   await finish();
   t.same(api.seen.map(({ headers, url }) => headers['x-shop'] ?? url).sort(), ['/2', '/3', 'eu', 'us']);
 });
 
-const asks = /row 2: this would cancel an unfinished call .* --same-url send.* --yes/;
-
 for (const [name, options, arrived] of [
-  ['in.csv', [], ['8']],
-  ['in.csv', ['--same-url', 'send'], ['10', '8']],
-  ['other.csv', [], ['10']],
-  ['other.csv', ['--again'], ['10']],
-  ['other.csv', ['--yes'], ['8']],
-  ['other.csv', ['--same-url', 'send'], ['10', '8']],
+  ['in.csv', [], ['10', '8']],
+  ['in.csv', ['--again'], ['10', '8']],
+  ['in.csv', ['--replace'], ['8']],
+  ['other.csv', ['--yes'], ['10', '8']],
+  ['other.csv', ['--replace'], ['8']],
+  ['in.csv', ['--same-url', 'send', '--replace'], ['10', '8']],
 ] as const) {
   t.test(
     `after a waiting 10 of in.csv and a run of ${name} ${options.join(' ')}, the API gets ${arrived}`,
@@ -310,70 +305,51 @@ for (const [name, options, arrived] of [
       await control('pause');
       await beginRun(price(10));
       nameFile(name);
-      t.equal(asks.test((await beginRun(price(8), ...options)).stderr), name === 'other.csv' && arrived.length === 1);
+      const { stderr } = await beginRun(price(8), ...options);
+      t.equal(/row 2: sent after an earlier call .* --replace/.test(stderr), !options.join().includes('--replace'));
       await finish();
       t.same(sent(), arrived);
     },
   );
 }
 
-t.test("run replaces the failed call of its own table, and leaves another table's a failure", async (t) => {
-  for (const [name, conclusion] of Object.entries({ 'in.csv': 'success', 'other.csv': 'failure' })) {
-    const { nameFile, run, submitWith, finish } = await setup(t);
+t.test('run replaces a failed update only with --replace, and otherwise leaves it a failure', async (t) => {
+  for (const [conclusion, options] of Object.entries({ success: ['--replace'], failure: [] })) {
+    const { run, submitWith, finish } = await setup(t);
     const first = await submitWith('refused', price(10), '--json');
     await finish();
-    nameFile(name);
-    t.equal((await run(price(8))).code, 0);
+    t.equal((await run(price(8), ...options)).code, 0);
     t.equal(await conclusionOf(first), conclusion);
   }
 });
 
 for (const command of ['submit', 'beginRun'] as const) {
-  t.test(
-    `with --same-url send, ${command} repeats no note when a file comes again, but a value that returns`,
-    async (t) => {
-      const { control, nameFile, finish, sent, [command]: send } = await setup(t);
-      async function sendAs(name: string, value: number) {
-        nameFile(name);
-        await send(price(value), '--same-url', 'send');
-      }
-      await control('pause');
-      for (const _time of ['waiting', 'sent']) {
-        await sendAs('a.csv', 1);
-        await sendAs('b.csv', 2);
-        await sendAs('a.csv', 1);
-        await finish();
-      }
-      await sendAs('c.csv', 1);
+  t.test(`with --same-url send, ${command} repeats no note, whatever the name of its file`, async (t) => {
+    const { control, nameFile, finish, sent, [command]: send } = await setup(t);
+    async function sendAs(name: string, value: number) {
+      nameFile(name);
+      await send(price(value), '--same-url', 'send');
+    }
+    await control('pause');
+    for (const _time of ['waiting', 'sent']) {
+      await sendAs('a.csv', 1);
+      await sendAs('b.csv', 2);
+      await sendAs('a.csv', 1);
       await finish();
-      t.same(sent(), ['1', '2', '1']);
-    },
-  );
+    }
+    await sendAs('c.csv', 1);
+    await finish();
+    t.same(sent(), ['1', '2']);
+  });
 }
 
-t.test(
-  'with --same-url send, run keeps a row back that its waiting call without the ordering key could overwrite',
-  async (t) => {
-    const { control, submitUnordered, beginRun, finish, sent } = await setup(t);
-    await control('pause');
-    await submitUnordered(price(10));
-    t.match((await beginRun(price(8), '--same-url', 'send')).stderr, /row 2 is not sent/);
-    await finish();
-    t.same(sent(), ['10']);
-  },
-);
-
-t.test('with --same-url send, a file with a new name restores a value that a late call has overwritten', async (t) => {
-  const { nameFile, run, submit, failUnordered, finish } = await setup(t);
-  await failUnordered(price(10), 'late');
-  nameFile('tuesday.csv');
-  await submit(price(8), '--same-url', 'send');
-  await run(price(8), '--same-url', 'send');
-  await intake.putQueue('late', { paused: false });
-  t.same(await finish(), { '/1': { price: '10' } });
-  nameFile('wednesday.csv');
-  await submit(price(8), '--same-url', 'send');
-  t.same(await finish(), { '/1': { price: '8' } });
+t.test('with --same-url send, a waiting call without the ordering key keeps no note back', async (t) => {
+  const { control, submitUnordered, beginRun, finish, sent } = await setup(t);
+  await control('pause');
+  await submitUnordered(price(10));
+  t.notMatch((await beginRun(price(8), '--same-url', 'send')).stderr, /not sent/);
+  await finish();
+  t.same(sent().sort(), ['10', '8']);
 });
 
 t.test('submit does not repeat an overtaken call that may have taken effect', async (t) => {
@@ -392,9 +368,10 @@ t.test('submit does not repeat an overtaken call that may have taken effect', as
 
 t.test('a row that a later row of its own file has overtaken is not sent anew', async (t) => {
   const { submit, submitWith, finish } = await setup(t);
-  await submitWith('refused', `${price(10)}1,8\n`, '--yes');
+  const options = ['--yes', '--ordering-key', '/{id}'];
+  await submitWith('refused', `${price(10)}1,8\n`, ...options);
   await finish();
-  await submit(`${price(10)}1,8\n`, '--yes');
+  await submit(`${price(10)}1,8\n`, ...options);
   t.same(await finish(), { '/1': { price: '8' } });
 });
 
@@ -409,15 +386,15 @@ t.test('after a verdict, run repeats an overtaken row that has given up after a 
   t.same(await finish(), { '/1': { price: '10', stock: '3' } });
 });
 
-t.test('run --again passes the held or failing call of its own table', async (t) => {
-  for (const [fault, table, definition] of [
-    ['lost', price(10), { on_unknown: 'hold' }],
-    ['error', priceAndStock, undefined],
+t.test('run --again passes the held call of its row, but keeps a failing call that writes more', async (t) => {
+  for (const [fault, table, definition, record] of [
+    ['lost', price(10), { on_unknown: 'hold' }, { price: '10' }],
+    ['error', priceAndStock, undefined, { price: '10', stock: '3' }],
   ] as const) {
     const { beginRun, submitWith, finish } = await setup(t, 'PUT', definition);
     await submitWith(fault, table);
     await beginRun(price(10), '--again');
-    t.same(await finish(), { '/1': { price: '10' } });
+    t.same(await finish(), { '/1': record });
   }
 });
 
@@ -434,7 +411,7 @@ t.test('an edited row of a run does not pass a later DELETE of its record', asyn
   await control('pause');
   await beginRun(price(10));
   await submit('id\n1\n', '--method', 'DELETE');
-  await beginRun(price(8));
+  await beginRun(price(8), '--replace');
   t.same(await finish(), { '/1': { price: '8' } });
 });
 

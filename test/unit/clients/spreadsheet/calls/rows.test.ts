@@ -172,13 +172,13 @@ t.test('a key depends on the request and the scope, but not on positions or cons
   t.equal(before!.split('#')[0], edited!.split('#')[0], 'an edited row is found by the start of its key');
 });
 
-t.test('rows that are equal in all columns are not asked for a column that differs', async (t) => {
+t.test('rows that are equal in all columns are asked for an id', async (t) => {
   for (const body of [undefined, '{"fee":"{fee}"}']) {
     for (const file of ['ref,fee\na,5\na,5\n', '{"ref":"a","fee":5}\n{"ref":"a","fee":5}\n'])
-      t.match(await refusal(file, { path: '/pay', body }), /equal in all columns.*add a column.*--merge-equal$/);
+      t.match(await refusal(file, { path: '/pay', body }), /give each an id.*--key-column.*--merge-equal$/);
   }
   const mixed = await refusal('ref,fee\na,5\nb,5\na,5\n', { path: '/pay', body: '{"fee":"{fee}"}' });
-  t.match(mixed, /^row 2 and row 3 .*a column that differs.*\nrow 2 and row 4 .*equal in all columns/);
+  t.match(mixed, /^row 2 and row 3 make the same POST.*\nrow 2 and row 4 make the same POST/);
 });
 
 t.test('equal POSTs are an error that names both rows, unless an option decides', async (t) => {

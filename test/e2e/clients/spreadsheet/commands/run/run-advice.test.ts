@@ -185,7 +185,7 @@ t.test('a dry run gives the reason for each kind of rejection, also without a se
 
 t.test('a dry run of rows says that the service refuses the name of their upstream', async (t) => {
   const { run } = await setup(t, 'id,name\n1,Ada\n2,Bo\n');
-  const { text } = await run({ dryRun: true, upstream: 'CRM' });
+  const { text } = await run({ dryRun: true, upstream: 'CRM', keyColumn: 'id' });
   t.match(text, /\nSluice rejects row 2: upstream: must have 1 to 63 lower .*\n0 calls; 2 rows would be rejected/);
 });
 

@@ -16,6 +16,7 @@ import type { Row, Table } from '../../../../../../src/clients/spreadsheet/table
 import { fn } from '../../../../../../src/db/functions.ts';
 import { useIntake } from '../../../../../support/intake.ts';
 import { listen } from '../../../../../support/listen.ts';
+import { strictly } from '../../../../../support/patterns.ts';
 import { startProgram } from '../../../../../support/program.ts';
 import { textRow, workbook } from '../../../../../support/table-samples.ts';
 import { thisFile } from '../../../../../support/this-file.ts';
@@ -52,7 +53,7 @@ async function setup(t: Test, common: RunOptions = {}) {
     await writeFile(join(folder, name), content);
     const [said, before] = [[] as string[], calls.length];
     const view = { show: () => worker.wake(), end() {}, say: (line: string) => void said.push(line) };
-    const options = { url, upstream, path: '/c', out, ...common, ...more };
+    const options = { url, upstream, path: '/c', out, mergeEqual: true, ...common, ...more };
     const { exitCode, result } = await runFile(join(folder, name), options, view, new AbortController().signal);
     const output = existsSync(out) ? await readFile(out, 'utf8') : '';
     const states = output.match(/(?<=,)(succeeded|failed|held|rejected)(?=,)/g) ?? [];
@@ -75,11 +76,12 @@ async function setup(t: Test, common: RunOptions = {}) {
 const patch = { method: 'PATCH', path: '/c/{id}' } as const;
 
 const remove = { method: 'DELETE', path: '/c/{id}' } as const;
+const byPath = { orderingKey: '/c/{id}' } as const;
 const strict = { strict: true } as const;
 const yes = { yes: true } as const;
 
 t.test('two values for one record stop a strict run, but the columns of an earlier --add are no values', async (t) => {
-  const { run } = await setup(t, { path: '/c/{id}', ...strict });
+  const { run } = await setup(t, { path: '/c/{id}', ...byPath, ...strict });
   await t.rejects(run('id,price\n1,10\n1,12\n', { updates: true }), /rows 2, 3: the same URL gets different values/);
   const options = { ...patch, empty: 'omit' } as const;
   const first = await run('id,a,b\n1,x,\n1,,y\n', { ...options, add: [addedColumn('n=/number', [])] });
@@ -89,7 +91,8 @@ t.test('two values for one record stop a strict run, but the columns of an earli
 t.test('--same-url send settles two values for one record, for calls that add', async (t) => {
   const { run } = await setup(t, { ...patch, ...strict, body: '{"add_tags":["{tag}"]}' });
   const tags = 'id,tag\n1,new\n1,paid\n';
-  await t.rejects(run(tags, {}), /rows 2, 3: the same URL gets different values.*--same-url send/);
+  await t.rejects(run(tags), /row 2 and row 3 have one path.*--ordering-key/);
+  await t.rejects(run(tags, byPath), /rows 2, 3: the same URL gets different values.*--same-url send/);
   const first = await run(tags, { sameUrl: 'send' });
   t.equal(first.sent.length, 2);
   t.same((await run(tags, { sameUrl: 'send' })).sent, [], 'a second run repeats neither');
@@ -103,10 +106,12 @@ t.test(
     await intake.putQueue('in-order', { ordering: 'fifo' });
     await intake.putQueue('any-order', {});
     const prices = 'id,price\n1,10\n1,12\n';
-    await t.rejects(run(prices, { ...patch, queue: 'any-order' }), /the same URL gets different values/);
+    await t.rejects(run(prices, { ...patch, ...byPath, queue: 'any-order' }), /the same URL gets different values/);
     t.equal((await run(prices, { ...patch, queue: 'in-order' })).sent.length, 2);
     const [members, upserts] = ['list,email\n1,ann\n1,bo\n', { updates: true, keyColumn: 'email' }];
-    await t.rejects(run(members, { ...upserts, path: '/lists/{list}' }), /the same URL gets different values/);
+    const list = { ...upserts, path: '/lists/{list}' };
+    await t.rejects(run(members, list), /row 2 and row 3 have one path/);
+    await t.rejects(run(members, { ...list, orderingKey: '{list}' }), /the same URL gets different values/);
     t.equal((await run(members, { ...upserts, path: '/lists/{list}/members' })).sent.length, 2);
   },
 );
@@ -203,7 +208,9 @@ t.test('a key in another spelling raises an objection, and only --spelling new s
 t.test('another spelling is found in either direction, also if no request shows the key', async (t) => {
   for (const form of ['in the body', 'not sent', 'job deleted']) {
     const { run, expire } = await setup(t, { keyColumn: 'id', ...(form === 'not sent' && { body: '{"n":"{n}"}' }) });
-    const table = (...ids: string[]) => `id,n\n${ids.map((id) => `"${id}",x\n`).join('')}`;
+    // An equal request under another id would be reported too, so each row has its own.
+    const table = (...ids: string[]) =>
+      `id,n\n${ids.map((id) => `"${id}",x${Buffer.from(id).toString('hex')}\n`).join('')}`;
     await run(table('007', '8.0', '1,234', '+4930', '1200', '0.50', '9007199254740992'));
     if (form === 'job deleted') await expire('jobs');
     const plan = async (...ids: string[]) => (await run(table(...ids), { dryRun: true })).said[0];
@@ -232,7 +239,7 @@ t.test('another letter case of an address, another Unicode form and invisible ch
 t.test('a request that does not show its key cell hides an unusual spelling, as the manual says', async (t) => {
   const { run } = await setup(t, { keyColumn: 'id', body: '{"n":"{n}"}' });
   await run('id,n\n121.0000,a\nAda@Example.com,b\nbo@example.com,c\n');
-  const { states } = await run('id,n\n121,a\nada@example.com,b\nBo@Example.com,c\n');
+  const { states } = await run('id,n\n121,d\nada@example.com,e\nBo@Example.com,f\n');
   t.same(states, ['succeeded', 'succeeded', 'rejected']);
 });
 
@@ -308,16 +315,17 @@ t.test('submit does not send such a DELETE either', async (t) => {
   t.match((await submit('--empty-query', 'send')).stdout, /accepted 1, duplicate 1, conflict 0, rejected 0/);
 });
 
-t.test('submit warns that --nulls would repeat its POSTs, but no PUT', async (t) => {
+t.test('submit repeats no POST after --nulls, but sends a PUT anew', async (t) => {
   const { upstream } = await setup(t);
   const file = join(t.testdirName, 'members.csv');
   await writeFile(file, 'id,phone\n1,\\N\n');
-  const submit = async (method: string) => {
-    const request = ['--url', url, '--upstream', upstream, '--method', method, '--path', '/c/{id}'];
-    return (await startProgram(t, ['submit', file, ...request]).ended).stderr;
-  };
-  t.match(await submit('POST'), /such as "\\N" .*--nulls.*POSTs them again/);
-  t.match(await submit('PUT'), /--nulls text\.\n/);
+  for (const [method, counts] of Object.entries({ POST: /accepted 0, duplicate 1/, PUT: /accepted 1, duplicate 0/ })) {
+    const request = ['--url', url, '--upstream', upstream, '--method', method, '--path', `/${method}/{id}`];
+    const submit = (...more: string[]) =>
+      startProgram(t, ['submit', file, ...request, '--key-column', 'id', '--wait', ...more]).ended;
+    t.match((await submit('--yes')).stderr, /such as "\\N" .*--nulls text\.\n/);
+    t.match((await submit('--nulls', 'empty', '--empty', 'keep')).stdout, strictly(counts));
+  }
 });
 
 t.test('another write that may have lost its filter raises an objection', async (t) => {
@@ -391,7 +399,7 @@ t.test('a row is sent again only if a later call to its URL may have overwritten
 });
 
 t.test('a POST whose URL was written since raises an objection, and --updates sends it', async (t) => {
-  const { run } = await setup(t, { path: '/c/{id}', strict: true, mergeEqual: true });
+  const { run } = await setup(t, { path: '/c/{id}', strict: true });
   const table = 'id,tier\n1,gold\n2,gold\n3,gold\n';
   await run(table);
   await run(table.replace('gold', 'silver'));
@@ -451,7 +459,7 @@ t.test('--first limits new and retried calls, and the other rows do not affect t
 });
 
 t.test('rows with one URL do not overwrite each other', async (t) => {
-  const { run } = await setup(t, { method: 'PUT' });
+  const { run } = await setup(t, { method: 'PUT', orderingKey: 'none' });
   await run('id,tier\n1,a\n2,a\n3,a\n');
   t.same((await run('id,tier\n1,a\n2,a\n3,b\n')).sent, ['PUT /c {"id":"3","tier":"b"}']);
   t.same((await run('id,tier\n1,a\n2,a\n3,b\n')).sent, []);

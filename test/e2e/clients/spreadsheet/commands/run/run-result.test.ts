@@ -47,7 +47,7 @@ async function setup(t: Test, common: RunOptions = {}) {
   async function run(file: string, out: string, more: RunOptions = {}) {
     const said: string[] = [];
     const view = { show: () => worker.wake(), end() {}, say: (line: string) => void said.push(line) };
-    const options = { url, upstream, path: '/c', out: at(out), ...common, ...more };
+    const options = { url, upstream, path: '/c', out: at(out), mergeEqual: true, ...common, ...more };
     const { result } = await runFile(at(file), options, view, new AbortController().signal);
     return { result, sent: calls.splice(0).sort(), said: said.join('\n'), output: await readFile(at(out), 'utf8') };
   }
@@ -167,7 +167,7 @@ t.test('the input stays if writing fails, or if the user saves it meanwhile', as
 
 t.test('items get labels, and keep their keys', async (t) => {
   const { upstream } = await setup(t);
-  const { calls, keys } = await plan('email\nada@example.com\n', { path: '/c' });
+  const { calls, keys } = await plan('email\nada@example.com\n', { path: '/c', keyColumn: 'email' });
   const client = new SluiceClient({ baseUrl: url });
   const prepared = await prepareCalls({ client, calls, defaults: { upstream }, signal: new AbortController().signal });
   const item = JSON.parse((await all(prepared.items()))[0]!);

@@ -67,7 +67,7 @@ async function setup(t: Test, common: RunOptions = {}) {
   const view = { show, end() {}, say: (line: string) => void said.push(line) };
   async function run(content: string, more: RunOptions = {}, signal = new AbortController().signal) {
     await writeFile(file, content);
-    const options = { url, upstream: api.name, path: '/c', out, ...common, ...more };
+    const options = { url, upstream: api.name, path: '/c', out, mergeEqual: true, ...common, ...more };
     const { exitCode, result } = await runFile(file, options, view, signal);
     const output = await readFile(options.out, 'utf8');
     const lines = () => output.split(/(?<=\n)/).map((line) => JSON.parse(line));
@@ -441,13 +441,14 @@ t.test('a result table as the next input does not repeat its POSTs, but can go t
   );
 });
 
-t.test('a --key-column that is added or forgotten repeats POSTs only with --again', async (t) => {
+t.test('a --key-column that is added or forgotten repeats POSTs only on request', async (t) => {
   const { api, run } = await setup(t);
   const [one, two] = ['id,say\n1,a\n', 'id,say\n2,b\n'];
   await run(one);
-  await t.rejects(run(one, { keyColumn: 'id' }), /row 2 was sent before, without --key-column/);
+  const reported = { exitCode: 1, output: /,rejected,,.*sent under another id, or without one/ };
+  t.match(await run(one, { keyColumn: 'id' }), strictly(reported));
   await run(two, { keyColumn: 'id' });
-  await t.rejects(run(two), /row 2 was sent before, with --key-column "id"/);
+  t.match(await run(two), strictly(reported));
   t.equal(api.calls.length, 2);
   t.match(await run(two, { again: true }), strictly({ exitCode: 0, last: containing('sent 1 call;') }));
   t.match(await run(two), strictly({ exitCode: 0, last: containing('sent nothing') }));
@@ -512,22 +513,18 @@ t.test('an unchanged header of an account does not count as corrected', async (t
   t.notMatch(said.join('\n'), /another --header/);
 });
 
-t.test('rows that still wait are sent once, with the header of the newest run', async (t) => {
-  const { api, run, shown } = await setup(t);
+t.test('POSTs that still wait with another header are reported, and are sent once', async (t) => {
+  const { api, run, shown, said } = await setup(t);
   const table = 'id,say\n1,a\n2,b\n';
   await intake.putUpstream(api.name, { ...api.definition, paused: true });
-  for (const tenant of ['old', 'new']) {
-    const interrupt = new AbortController();
-    shown.length = 0;
-    const running = run(table, { header: [`X-Tenant: ${tenant}`] }, interrupt.signal);
-    await Promise.race([
-      running,
-      eventually('the rows are stored', () => shown.some((rest) => !rest.endsWith('uploaded'))),
-    ]);
-    interrupt.abort();
-    await running;
-  }
+  const interrupt = new AbortController();
+  const running = run(table, { header: ['X-Tenant: old'] }, interrupt.signal);
+  await eventually('the rows are stored', () => shown.some((rest) => !rest.endsWith('uploaded')));
+  interrupt.abort();
+  await running;
+  t.equal((await run(table, { header: ['X-Tenant: new'] })).exitCode, 1);
   await intake.putUpstream(api.name, { ...api.definition, paused: false });
-  t.match(await run(table, { header: ['X-Tenant: new'] }), strictly({ exitCode: 0 }));
-  t.same(api.tenants, ['new', 'new']);
+  t.match(said.join('\n'), /rows 2, 3 are not sent, because the waiting call of this id may have other headers/);
+  t.match(await run(table, { header: ['X-Tenant: old'] }), strictly({ exitCode: 0 }));
+  t.same(api.tenants, ['old', 'old']);
 });

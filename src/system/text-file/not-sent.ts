@@ -39,7 +39,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     state: 'rejected',
     isEdit: true,
     cause: 'the call before the edit can still be sent',
-    remedy: sentence`To send the edited row instead, ${wording('add', 'choose')} ${option('--replace')}. To send both, let the earlier call end first. Without a service, that needs a run of the earlier table`,
+    remedy: sentence`To send the edited row instead, ${wording('add', 'choose')} ${option('--replace')}. If the earlier call is wanted, let it end first. Without a service, that needs a run of the earlier table`,
   },
   headers: {
     state: 'rejected',

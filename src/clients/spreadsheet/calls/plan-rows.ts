@@ -19,7 +19,7 @@ import { Problems, RowProblem } from './problems.ts';
 import { RecordOrder } from './record-order.ts';
 import type { RowItems } from './row-items.ts';
 import { withLabel } from './row-label.ts';
-import type { RowSource } from './row-sources.ts';
+import type { RowSource, SourceRow } from './row-sources.ts';
 import type { Placeholder } from './template.ts';
 
 /**
@@ -57,7 +57,8 @@ export async function planRows(
   let hasVariants = false;
 
   /** The error if an earlier row has the same id. null: there is no clash. */
-  const clashOf = ({ keyCell }: RowItem, number: number, sameKeyRow?: number): Sentence | null => {
+  const clashOf = ({ keyCell }: RowItem, row: SourceRow, sameKeyRow?: number): Sentence | null => {
+    const { number } = row;
     const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
     const rows = `${unit} ${sameCell ?? sameKeyRow} and ${unit} ${number}`;
     // Two equal requests become one call. For POSTs, the user must ask for that.
@@ -67,7 +68,7 @@ export async function planRows(
       const mayMerge = sameKeyRow !== undefined && options.mergeEqual !== false;
       const merge = !mayMerge ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
       const columns = maker.keyColumns.map(({ column }) => quoted(column)).join(' and ');
-      return sentence`${rows} both have ${quoted(keyCell!)} in column ${columns}. ${option('--key-column')} needs another value in each row${merge}`;
+      return sentence`${rows} both have ${maker.keyCellsOf(row).map(quoted).join(' and ')} in column ${columns}. ${option('--key-column')} needs another value in each row${merge}`;
     }
     if (sameKeyRow === undefined) return null;
     return sentence`${rows} make the same POST. To send both, give each an id that no later record gets, and name its column with ${option('--key-column')}. ${idWarnings(unit).mergeEqual}`;
@@ -80,7 +81,7 @@ export async function planRows(
       // Builds the request only to check and hash it. A problem is collected, and the next row is checked.
       const item = maker.itemOf(row, marks);
       digest.add(`${item.text}\n`);
-      if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
+      if (item.keyCell !== undefined) shortKeys.push(maker.keyCellsOf(row).join(', ').slice(0, shortKeyLength));
       look?.(row.number, item);
       conflicting.look(item);
       checks.look(row.number, item);
@@ -88,7 +89,7 @@ export async function planRows(
       hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
       const sameKeyRow = keys.add(item.key, row.number);
       if (sameKeyRow === undefined) order.look(item, row.number, unit);
-      const clash = clashOf(item, row.number, sameKeyRow);
+      const clash = clashOf(item, row, sameKeyRow);
       if (clash !== null) problems.add(clash);
     } catch (error) {
       if (!(error instanceof RowProblem)) throw error;

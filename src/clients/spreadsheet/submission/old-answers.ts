@@ -35,7 +35,9 @@ export class OldAnswers {
     const { calls } = this.#submission;
     const { rows, writes, batchIds } = this.#known;
     const isPost = rows.comparedAs === 'POST';
-    const isStale = writes?.isWrittenSince(index, call) === true && !(isPost && writes.sharesUrl(index));
+    // A POST with an id, or one of several to a URL, has made a record of its own.
+    const isOwnRecord = isPost && (rows.hasKeyColumn || writes?.sharesUrl(index));
+    const isStale = writes?.isWrittenSince(index, call) === true && !isOwnRecord;
     if (isStale && isPost) this.#stalePosts.add(calls.numberOf(index));
     // If the input is the output of an earlier run (`result`), answers from another file are expected, and need no
     // note.

@@ -69,9 +69,6 @@ export class StrayPosts {
       if (counts) this.#keepIfBetter(this.#byRequest, [request], call);
       return;
     }
-    // A file that has gained its ids has often gained a column for them, and perhaps a new name.
-    const hasGainedIds = this.#rows.hasKeyColumn && keyCell === 0;
-    if (!this.#isTable && !hasGainedIds) return;
     // Otherwise the columns may have changed, or a spreadsheet may have saved the cells in another form.
     const body = body_json === null ? undefined : JSON.parse(body_json);
     const then = this.#membersOf(body);
@@ -79,6 +76,10 @@ export class StrayPosts {
     const common = this.#members.filter((member) => then.has(member));
     // If a row still has the call's cell in `--key-column`, only that row may match. 0 lets any row match.
     const isOfRow = this.#rows.byKeyCell.get(keyCell) !== undefined;
+    // A file that has gained its ids has often gained a column for them, and perhaps a new name.
+    const hasGainedColumns = common.length === then.size && common.length < this.#members.length;
+    const mayHaveNewIds = this.#rows.hasKeyColumn && !isOfRow && (keyCell === 0 || hasGainedColumns);
+    if (!this.#isTable && !mayHaveNewIds) return;
     if (common.length === then.size && common.length === this.#members.length) {
       const hasOtherId = this.#rows.hasKeyColumn && keyCell !== 0 && !isOfRow;
       if (this.#rows.comparedAs !== 'POST' || path === null || hasOtherId || longInteger.test(body_json ?? '')) return;
@@ -86,8 +87,6 @@ export class StrayPosts {
       if (has_headers) this.#withHeaders.set(hashOf(JSON.stringify([path, [...then]])));
     } else {
       // A POST's other columns count only in a batch with this file's name, and only if something is left to recognise the row.
-      // A file that only has more columns may have got new ids in one of them.
-      const mayHaveNewIds = hasGainedIds || (this.#rows.hasKeyColumn && !isOfRow && common.length === then.size);
       const isOfFile = in_named_batch || mayHaveNewIds || this.#rows.comparedAs !== 'POST';
       if (body_json === null || !isOfFile || (common.length === 0 && !this.#hasPlaceholder)) return;
     }

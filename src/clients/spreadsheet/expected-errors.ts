@@ -2,17 +2,18 @@
 import { SluiceConnectionError, SluiceError } from '../library/index.ts';
 
 /** An API key that may only submit gets a 403 when it reads. */
-export const unlessForbidden = unlessStatus(403);
+export const unlessForbidden = unlessStatus((status) => status === 403);
 /** Retention can delete a job or a batch after it was listed. */
-export const unlessGone = unlessStatus(404, 410);
+export const unlessGone = unlessStatus((status) => status === 404 || status === 410);
+export const unlessRefused = unlessStatus((status) => status < 500);
 
 /** For optional information. Ignores any error response of the service, and a failed connection. */
 export function unlessUnreadable(error: unknown): undefined {
   if (!(error instanceof SluiceError || error instanceof SluiceConnectionError)) throw error;
 }
 
-function unlessStatus(...statuses: number[]): (error: unknown) => undefined {
+function unlessStatus(isExpected: (status: number) => boolean): (error: unknown) => undefined {
   return (error) => {
-    if (!(error instanceof SluiceError && statuses.includes(error.status))) throw error;
+    if (!(error instanceof SluiceError && isExpected(error.status))) throw error;
   };
 }

@@ -44,7 +44,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   headers: {
     state: 'rejected',
     cause: 'the waiting call of this id may have other headers, and so be for another store',
-    remedy: sentence`If it is, add the store's column to ${option('--key-column')}. If it is not wanted, cancel that call, and send the table again`,
+    remedy: sentence`If it is, add the store's column to ${option('--key-column')}. If it is not wanted, cancel that call, and ${addOption('--retry')}`,
   },
   running: {
     state: 'rejected',

@@ -181,6 +181,8 @@ export interface Calls {
   readonly numberedItems?: () => AsyncIterable<readonly [number, RowItem]>;
   /** For rows: the same items, each with its label. */
   readonly labelledItems?: () => AsyncIterable<string>;
+  /** The rows are updates in a FIFO queue, which keeps all calls in order. */
+  readonly isFifo?: boolean;
   /** For rows that get ordering keys. */
   readonly order?: RowOrder | undefined;
   /** The position in the file, from 1. */

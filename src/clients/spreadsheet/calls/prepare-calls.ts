@@ -40,10 +40,12 @@ export async function prepareCalls(
   const { labelledItems, order, objections } = read;
   if (labelledItems === undefined || client === undefined) return read;
   const labelled = { ...read, lines: labelledItems, items: labelledItems, order: undefined };
-  if (!isLocal && (order || objections.some(({ isConflict }) => isConflict))) {
-    const others = objections.filter(({ isConflict }) => !isConflict);
-    if (await isFifo(client, defaults, signal)) return { ...labelled, objections: others };
-  }
+  if (
+    !isLocal &&
+    (order || objections.some(({ isConflict }) => isConflict)) &&
+    (await isFifo(client, defaults, signal))
+  )
+    return { ...labelled, isFifo: true, objections: objections.filter(({ isConflict }) => !isConflict) };
   if (order === undefined || (isLocal && read.options!.orderingKey === undefined)) return labelled;
   if (order.doubt !== undefined) throw new FileError([order.doubt, 'Nothing was sent']);
   return { ...read, lines: order.items, items: order.items, sha256: digestOf(`${read.sha256} ordered`) };

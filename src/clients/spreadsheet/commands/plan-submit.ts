@@ -12,12 +12,19 @@ import type { Calls } from '../calls/calls.ts';
 import { digestOfAll } from '../calls/digest.ts';
 import { pathPattern } from '../calls/path-pattern.ts';
 import { unlessForbidden } from '../expected-errors.ts';
-import { type Objection, ObjectionRows, withoutKnownStrays } from '../objections/objection.ts';
+import { type Objection, ObjectionRows } from '../objections/objection.ts';
 import type { PlanOptions } from '../submission/compare-rows.ts';
 import { planSubmission } from '../submission/plan-submission.ts';
 import { notSentNotes } from '../submission/plan-summary.ts';
 import { accountFilter } from '../submission/read-calls.ts';
-import { comparedMethod, hasRows, type OwnKeys, type Submission, submissionKey } from '../submission/submission.ts';
+import {
+  comparedMethod,
+  hasRows,
+  type OwnKeys,
+  type PlannedSubmission,
+  type Submission,
+  submissionKey,
+} from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import type { RowFlags } from './open-calls.ts';
 import { replayPlan } from './replay-plan.ts';
@@ -26,12 +33,9 @@ export interface SubmitPlan {
   readonly lines: Lines;
   /** The same lines have the same key, so that the command can continue its batch. undefined: a new batch. */
   readonly idempotencyKey: string | undefined;
-  /** Without the objections to the file itself. */
   readonly objections: readonly Objection[];
   /** About the rows that are not sent, or that wait behind an earlier call. */
   readonly notes?: readonly Sentence[];
-  /** false for a row that was submitted before. undefined: the rows were not compared. */
-  readonly sends?: (index: number) => boolean;
 }
 
 type Options = Pick<PlanOptions, 'path' | 'name' | 'sameUrl' | 'key'> &
@@ -45,16 +49,21 @@ const unreadable: Objection = {
   remedy: 'Use a key that also has the scope read',
 };
 
-/** Stores nothing. */
-export async function planSubmit(submission: Submission, options: Options): Promise<SubmitPlan> {
-  const { calls, defaults } = submission;
+/** Stores nothing. Without a client, the rows are compared with no earlier call. */
+export async function planSubmit(submission: PlannedSubmission, options: Options): Promise<SubmitPlan> {
+  const { client, calls, defaults } = submission;
   const { method = 'POST', updates } = options;
-  const plain = unplanned(calls, defaults);
-  if (!hasRows(calls) || method === 'GET') return plain;
-  const plan = await planWrites(submission, options).catch(unlessForbidden);
+  const mayCompare = client !== undefined && hasRows(calls) && method !== 'GET';
+  // undefined: the API key may not read them.
+  const hasCalls = mayCompare && (await hasEarlierCalls({ ...submission, client }, options).catch(unlessForbidden));
+  const plan =
+    hasCalls || calls.lostFilters
+      ? await planWrites({ ...submission, client: hasCalls ? client : undefined }, options)
+      : { ...unplanned(calls, defaults), objections: calls.objections };
   // If a POST's id is its whole request, the service alone recognises it.
   const isOwnId = comparedMethod(method, updates) === 'POST' && calls.keyCells === undefined;
-  return plan ?? (isOwnId ? plain : { ...plain, objections: [unreadable] });
+  const ofKey = hasCalls === undefined && !isOwnId ? [unreadable] : [];
+  return { ...plan, objections: [...plan.objections, ...repeatedPosts(calls), ...ofKey] };
 }
 
 /** If no row has gone to the table's path, the comparison and its pass over the file can be skipped. */
@@ -68,27 +77,25 @@ export function unplanned(input: Calls | ItemPipe, defaults: Submission['default
   return { lines: input.lines, idempotencyKey: submissionKey(input, defaults), objections: [] };
 }
 
-async function planWrites(submission: Submission, options: Options): Promise<SubmitPlan> {
-  const { path, undone, sameUrl, key, updates, replace, columns, spelling } = options;
-  if (!(await hasEarlierCalls(submission, options))) return unplanned(submission.calls, submission.defaults);
-  // The command has already shown the file's objections, and has kept back each DELETE whose query is empty
-  // (`lostFilters`). The plan must not do either again. The states that an output shows are only for `run`.
-  const { lostFilters: _withheld, shownState: _shown, result, ...calls } = { ...submission.calls, objections: [] };
-  const own: OwnKeys = { items: () => keyedItems(calls.items(), submission.defaults), changed: 'none' };
-  const name = result ? undefined : options.name;
-  const given = { path, name, undone, sameUrl, key, updates, replace, columns, spelling, isSubmit: true };
+async function planWrites(submission: PlannedSubmission, options: Options): Promise<SubmitPlan> {
+  // The states that an output shows are only for `run`.
+  const { shownState: _shown, result, ...calls } = submission.calls;
+  const { client, defaults } = submission;
+  const { key } = options;
+  const own: OwnKeys = { items: () => keyedItems(calls.items(), defaults), changed: 'none' };
+  const given = { ...options, name: result ? undefined : options.name, dryRun: false, isSubmit: true };
   const planned = await planSubmission({ ...submission, calls }, own, given);
   const plan = { ...planned, notes: [...notSentNotes(planned.summary), ...planned.behindNotes] };
-  if (key !== undefined) return { ...plan, ...(await replayPlan(submission, own, plan, key)), idempotencyKey: key };
+  if (key !== undefined) {
+    return {
+      ...plan,
+      ...(client && (await replayPlan({ ...submission, client }, own, plan, key))),
+      idempotencyKey: key,
+    };
+  }
   // A key from the lines could replay a refusal whose cause has passed.
   if (plan.idempotencyKey !== undefined || plan.dependsOnStates) return plan;
-  return { ...plan, idempotencyKey: submissionKey({ sha256: await digestOfAll(plan.lines()) }, submission.defaults) };
-}
-
-/** The objections to the file itself, with those that only `submit` has. */
-export function objectionsToFile(calls: Calls, { sends }: SubmitPlan): Objection[] {
-  const objections = sends ? withoutKnownStrays(calls.objections, sends) : calls.objections;
-  return [...objections, ...repeatedPosts(calls)];
+  return { ...plan, idempotencyKey: submissionKey({ sha256: await digestOfAll(plan.lines()) }, defaults) };
 }
 
 /**

@@ -22,14 +22,13 @@ import type { LineDefaults, Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
-import { withholdLostFilters } from '../objections/lost-filters.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import { withoutKnownKeys } from '../submission/known-keys.ts';
 import type { Submission } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCallsOrPipe, type RowFlags, rowOptions } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';
-import { objectionsToFile, planSubmit, unplanned } from './plan-submit.ts';
+import { planSubmit, unplanned } from './plan-submit.ts';
 import { confirmObjections } from './run/objections.ts';
 import { batchName, defaultsOf, type LineOptions, lineOptions } from './submission-options.ts';
 import { reportFailure, reportResult } from './submit-report.ts';
@@ -120,10 +119,9 @@ async function checkFile(
 ) {
   // A dry run also works without a service.
   const client = options.dryRun && !(await canRead(read)) ? undefined : read.client;
-  const calls = withholdLostFilters(await prepareCalls({ ...read, client }, { name, updates: options.updates }));
-  const plan = client ? await planSubmit({ ...read, calls }, { ...options, name }) : unplanned(calls, read.defaults);
-  const objections = [...objectionsToFile(calls, plan), ...plan.objections];
-  await confirmObjections(objections, options, say, read.signal);
+  const calls = await prepareCalls({ ...read, client }, { name, updates: options.updates });
+  const plan = await planSubmit({ ...read, client, calls }, { ...options, name });
+  await confirmObjections(plan.objections, options, say, read.signal);
   return { input: calls, plan };
 }
 

@@ -6,7 +6,6 @@
  * and makes no call.
  */
 import type { Calls } from '../calls/calls.ts';
-import { isFifo } from '../calls/ordered-sample.ts';
 import type { StoredCall } from './call-list.ts';
 import type { Decision } from './decide-row.ts';
 import { type HeldChoices, heldListObjections, numbersIn } from './held-lists.ts';
@@ -73,9 +72,7 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
   const undone = seeksUndone
     ? await findUndoneRows({ ...submission, client }, own, known, options.path ?? '/')
     : new Set<number>();
-  const isInOrder =
-    known.overwrites.hasUnorderedCalls && (await isFifo(client!, submission.defaults, submission.signal));
-  const wantedAt = unlessBlocked(decider(calls, known, undone, { ...options, isFifo: isInOrder }), known, options);
+  const wantedAt = unlessBlocked(decider(calls, known, undone, options), known, options);
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known.rows.first, options.first);
   const listedToRetry = numbersIn(options.retryHeld);
   return { submission, own, options: given, known, listObjections, listedToRetry, undone, wantedAt, rowAt };
@@ -89,10 +86,10 @@ function decider(
   calls: Calls,
   known: KnownCalls,
   undone: ReadonlySet<number>,
-  options: PlanOptions & Pick<GuardOptions, 'isFifo'>,
+  options: PlanOptions,
 ): (index: number) => PlannedRow {
   const { count, first: firstEqual, comparedAs: method } = known.rows;
-  const { retry, replace, columns, spelling, isSubmit, sameUrl, retryHeld, heldDone, unfinishedAgain } = options;
+  const { sameUrl, retryHeld, heldDone, unfinishedAgain } = options;
   // The input can be the output of an earlier run, with a `state` column. `shown` has that state as an index into
   // `shownStates`. Among equal rows, the highest index wins.
   const shown = new Uint8Array(count);
@@ -107,7 +104,8 @@ function decider(
     else if (toRetry.has(calls.numberOf(index))) listed.set(firstEqual[index]!, 'retry');
   }
   // Without a list of rows, the option is `true`, and applies to all held rows.
-  const otherHeld = heldDone === true ? 'done' : retryHeld === true ? 'retry' : undefined;
+  const held = heldDone === true ? 'done' : retryHeld === true ? 'retry' : undefined;
+  const usual: GuardOptions = { ...options, isFifo: calls.isFifo, held };
   return (row) => {
     const index = firstEqual[row]!;
     const [call, lastRepeat] = [known.callOf(index), known.lastRepeat[index]!];
@@ -124,18 +122,7 @@ function decider(
       isRespelled: known.respelled.has(index),
       isUnfiltered: calls.lostFilters?.has(index) === true,
     };
-    const choices: GuardOptions = {
-      again,
-      undone: options.undone,
-      retry,
-      columns,
-      spelling,
-      replace,
-      isSubmit,
-      isFifo: options.isFifo,
-      isLocal: options.isLocal,
-      held: listed.get(index) ?? otherHeld,
-    };
+    const choices = unfinishedAgain || listed.has(index) ? { ...usual, again, held: listed.get(index) ?? held } : usual;
     const decision = decideWithGuards(facts, choices);
     const isReplaceable = () =>
       [true, false].every(

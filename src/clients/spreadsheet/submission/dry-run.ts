@@ -44,7 +44,7 @@ const maxShown = 5;
 /** In characters, for a path or a body. */
 const maxLength = 2_000;
 /** A JSON batch has at most 10,000 items and 16 MiB, and a character has at most three bytes. */
-export const [sampleItems, sampleLength] = [10_000, 5_000_000];
+const [sampleItems, sampleLength] = [10_000, 5_000_000];
 const credentialName = /auth|token|key|secret|pass|cookie|credential|signature|session/i;
 
 export async function firstRequestLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
@@ -154,6 +154,20 @@ export function askDryRun(
   const body = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${items.join(',')}]}`;
   const request = { body, query: { dry_run: true }, signal, member: 'counts' };
   return client.call('POST', '/v1/batches', request);
+}
+
+/** A line that is no object would spoil its JSON batch, so an empty item keeps its position. */
+export async function* inBatches(texts: AsyncIterable<string> | Iterable<string>): AsyncGenerator<string[]> {
+  let [group, length]: [string[], number] = [[], 0];
+  for await (const text of texts) {
+    if (group.length === sampleItems || (group.length > 0 && length + text.length > sampleLength)) {
+      yield group;
+      [group, length] = [[], 0];
+    }
+    group.push(membersOf(text) === undefined ? '{}' : text);
+    length += text.length;
+  }
+  if (group.length > 0) yield group;
 }
 
 /** The request of an item, with its secrets masked. */

@@ -5,12 +5,14 @@
  * row is still `7,gold`, its idempotency key finds that call, and the call's `match` is `same`. The row `7,silver` has
  * another key, but its URL finds the call, and the `match` is `edited`. `decideRow` then decides what to send.
  */
+import { patiently } from '../../library/patience.ts';
 import { pathPattern } from '../calls/path-pattern.ts';
+import { unlessRefused } from '../expected-errors.ts';
 import type { StoredCall } from './call-list.ts';
 import { hadNoEffect } from './decide-row.ts';
+import { askDryRun, inBatches } from './dry-run.ts';
 import { type KeyedItem, keyIn, withKey } from './item-keys.ts';
 import { type Clues, emptyClues, type ListOptions, listByPath } from './listed-calls.ts';
-import { readVerdicts } from './read-calls.ts';
 import { callOfReceipt, findNewest, inLookups } from './receipts.ts';
 import { type Options as RowCallOptions, RowCalls } from './row-calls.ts';
 import { indexRows, type RowIndex } from './row-index.ts';
@@ -85,7 +87,11 @@ function distinct(items: KeyedItem[], { rows }: RowCalls): KeyedItem[] {
  * A key does not cover the text of `--header`, and the service never shows headers. But it answers a known key with
  * another request as a `conflict`. So a dry run of the earlier call with the row's headers shows whether they differ.
  */
-async function markOtherHeaders(submission: Submission, items: KeyedItem[], found: RowCalls): Promise<void> {
+async function markOtherHeaders(
+  { client, defaults, signal }: Submission,
+  items: KeyedItem[],
+  found: RowCalls,
+): Promise<void> {
   const suspects = items.flatMap(({ index, text, fields: { method, headers }, key }) => {
     const call = found.get(index);
     const edited = call?.name && found.editedRequests.get(call.name.jobId);
@@ -96,11 +102,14 @@ async function markOtherHeaders(submission: Submission, items: KeyedItem[], foun
     const mayDiffer = call?.hasOwnKey && !call.isKeyForgotten && (call.hasHeaders || found.rows.hasHeaders);
     return mayDiffer ? [{ index, call, text: withKey(text, keyIn(call.repeat, key!)) }] : [];
   });
-  const texts = suspects.map(({ text }) => text);
-  for (const [at, verdict] of (await readVerdicts(submission, texts)).entries()) {
-    const { index, call } = suspects[at]!;
-    if (verdict === 'duplicate') continue;
-    found.set(index, { ...call, [verdict === 'conflict' ? 'hasOtherHeaders' : 'hasUnknownHeaders']: true });
+  for await (const group of inBatches(suspects.map(({ text }) => text))) {
+    // The real submission will meet the same refusal, and reports it.
+    const answer = await patiently(() => askDryRun(client, defaults, group, signal), { signal }).catch(unlessRefused);
+    for (const [at, { index, call }] of suspects.splice(0, group.length).entries()) {
+      const verdict = answer?.items[at]?.verdict;
+      if (verdict === 'duplicate') continue;
+      found.set(index, { ...call, [verdict === 'conflict' ? 'hasOtherHeaders' : 'hasUnknownHeaders']: true });
+    }
   }
 }
 

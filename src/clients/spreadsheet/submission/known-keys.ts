@@ -1,13 +1,13 @@
 /** For `--dry-run`: leaves out the lines that make no call, because their keys are known or the plan keeps them back. */
 
 import { plannedEntry } from '../../../system/text-file/not-sent.ts';
+import { textOf } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import { encodeLines, textLines } from '../../library/ndjson.ts';
 import type { Calls } from '../calls/calls.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
-import { membersOf } from '../json/json-object.ts';
-import { askDryRun, callsWithout, sampleItems, sampleLength } from './dry-run.ts';
-import { addRow, noRows, type RowCount, rowWords } from './plan-summary.ts';
+import { askDryRun, callsWithout, inBatches } from './dry-run.ts';
+import { addRow, lineAbout, noRows } from './plan-summary.ts';
 import type { PlannedSubmission } from './submission.ts';
 
 /**
@@ -45,29 +45,18 @@ export async function withoutKnownKeys(
     for await (const text of texts()) if (unsent[index++] === 0) yield text;
   }
   const numberOf = (at: number) => calls.numberOf(indexes[at]!);
-  const note = (rows: RowCount, one: string, many: string) =>
-    rows.count === 0 ? [] : `${rowWords(calls.unit, rows)} ${rows.count === 1 ? one : many}`;
   return {
     sending: { ...calls, total: indexes.length, distinct: await callsWithout(calls, unsent), items, numberOf },
     notes: [
-      note(duplicates, 'has an earlier job, and makes no call', 'have earlier jobs, and make no calls'),
-      note(conflicts, 'is a conflict: another request has its key', 'are conflicts: other requests have their keys'),
-      note(keptBack, 'would be reported, and not sent', 'would be reported, and not sent'),
-    ].flat(),
+      lineAbout(calls, duplicates, 'has an earlier job, and makes no call', 'have earlier jobs, and make no calls'),
+      lineAbout(
+        calls,
+        conflicts,
+        'is a conflict: another request has its key',
+        'are conflicts: other requests have their keys',
+      ),
+      lineAbout(calls, keptBack, 'would be reported, and not sent', 'would be reported, and not sent'),
+    ].flatMap((lines) => lines.map(textOf)),
     hasConflicts: conflicts.count > 0,
   };
-}
-
-/** A line that is no object would spoil its JSON batch, so an empty item keeps its position. */
-async function* inBatches(texts: AsyncIterable<string>): AsyncGenerator<string[]> {
-  let [group, length]: [string[], number] = [[], 0];
-  for await (const text of texts) {
-    if (group.length === sampleItems || (group.length > 0 && length + text.length > sampleLength)) {
-      yield group;
-      [group, length] = [[], 0];
-    }
-    group.push(membersOf(text) === undefined ? '{}' : text);
-    length += text.length;
-  }
-  if (group.length > 0) yield group;
 }

@@ -25,7 +25,6 @@ export interface Write {
 const severalJobs = -1;
 
 export class Overwrites {
-  hasUnorderedCalls = false;
   readonly #rows: RowIndex;
   /** By group of rows with one URL and the same body members: when another request last wrote there, and its batch. */
   readonly #writtenMs: Float64Array;
@@ -36,18 +35,15 @@ export class Overwrites {
   readonly #unorderedOfRow: Float64Array;
   /** By group: when its newest open job was submitted. */
   readonly #openMs: Float64Array;
-  readonly #hasFixedUrl: boolean;
-  /** The batches that have called a fixed URL. If one has done so twice, that URL names no single record. */
-  readonly #batches = new Set<number>();
-  #isBulk: boolean;
+  /** The URL names no single record. */
+  readonly #isBulk: boolean;
 
-  constructor(rows: RowIndex, hasFixedUrl: boolean) {
+  constructor(rows: RowIndex, isBulk: boolean) {
     const groups = rows.byUrl.size === 0 ? 0 : rows.count;
     this.#rows = rows;
     this.#writtenMs = new Float64Array(groups);
     this.#writtenBy = new Uint32Array(groups);
-    this.#hasFixedUrl = hasFixedUrl;
-    this.#isBulk = hasFixedUrl && (rows.hasKeyColumn || rows.sharesUrl[0] === 1);
+    this.#isBulk = isBulk;
     this.#unorderedJob = new Float64Array(groups);
     this.#unorderedOfRow = new Float64Array(groups);
     this.#openMs = new Float64Array(groups);
@@ -65,16 +61,11 @@ export class Overwrites {
   /** Notes any call to the URL of a row. If it is open, it may still write. */
   addCall(write: Write, urlRow: number): void {
     const { listed, call, order, isOpen } = write;
-    if (this.#hasFixedUrl && !this.#isBulk) {
-      this.#isBulk = this.#batches.has(call.batch);
-      this.#batches.add(call.batch);
-    }
     if (!isOpen) return;
     for (const group of this.#groupsWrittenBy(write, urlRow)) {
       const isOrdered = this.#rows.isOrderedWith(group, order);
       if (isOrdered || !this.#isBulk) this.#openMs[group] = Math.max(this.#openMs[group]!, call.startedMs);
       if (isOrdered) continue;
-      this.hasUnorderedCalls = true;
       this.#unorderedJob[group] = joinJobs(this.#unorderedJob[group]!, hashOf(listed.job_id));
     }
   }
@@ -86,7 +77,6 @@ export class Overwrites {
     const isGivenUp = call.isDismissed || call.isCancelled || call.isOvertaken || listed.replaced;
     const mayReturn = call.state === 'failed' && !isGivenUp && order !== 0 && rows.orders[row] !== 0;
     if (!(isOpen || mayReturn) || !rows.isAffectedBy(row, members())) return;
-    this.hasUnorderedCalls = true;
     this.#unorderedOfRow[row] = joinJobs(this.#unorderedOfRow[row]!, hashOf(listed.job_id));
   }
 

@@ -8,7 +8,7 @@
  * that follow the submission, such as a retry of the failed jobs. plan-remarks.ts has the notes and objections for the
  * user.
  */
-import { option, type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
+import type { Sentence } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { withoutOrder } from '../calls/record-order.ts';
@@ -19,17 +19,9 @@ import { type Comparison, compareRows, type PlannedRow, type PlanOptions } from 
 import { type Decision, mayHaveActed } from './decide-row.ts';
 import { keyIn, keyNotSent, withKey } from './item-keys.ts';
 import { OldAnswers } from './old-answers.ts';
+import { behindNotes, followerNotes } from './order-notes.ts';
 import { notesOfPlan, objectionsToPlan } from './plan-remarks.ts';
-import {
-  addRow,
-  countRow,
-  emptySummary,
-  isOnlyPolled,
-  isSent,
-  noRows,
-  type PlanSummary,
-  rowWords,
-} from './plan-summary.ts';
+import { countRow, emptySummary, isOnlyPolled, isSent, type PlanSummary } from './plan-summary.ts';
 import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
 
 export interface Plan {
@@ -70,9 +62,6 @@ export interface FilePlan extends Plan {
   /** Only the rows that will be sent, for examples and for the expected time. */
   sending(): Calls;
 }
-
-/** After an outage, every row can wait behind a held or failing call. */
-const maxNamed = 100;
 
 /**
  * The entry.
@@ -132,7 +121,7 @@ function countRows({ submission, options, known, listedToRetry, rowAt }: Compari
   for (let index = 0; index < count; index++) {
     const { call, decision, repeat } = rowAt(index);
     const isFirst = first[index] === index;
-    countRow(summary, { index, number: calls.numberOf(index), isFirst, call, decision });
+    countRow(summary, { number: calls.numberOf(index), isFirst, call, decision });
     if (isFirst && call !== undefined) addSteps(steps, index, call, decision);
     if (decision.action === 'retry' && call?.state === 'failed' && listedToRetry.has(calls.numberOf(index)))
       steps.listedJobs.push(call.name!.jobId!);
@@ -143,7 +132,7 @@ function countRows({ submission, options, known, listedToRetry, rowAt }: Compari
     const hasOrder = call?.hasOrderingKey === true || !known.rows.orders[index];
     // A row's key is *plain* if the row can be submitted just as the file has it.
     hasPlainKeys &&= repeat === 0 && (keepsJob ? isNamedByKey(call!) && hasOrder : decision.action === 'send');
-    dependsOnStates ||= !keepsJob && decision.action !== 'send';
+    dependsOnStates ||= !keepsJob && decision.action !== 'send' && !calls.lostFilters?.has(index);
     if (!keepsJob) continue;
     hasKnownRows = true;
     attempts[index] = call!.attempts;
@@ -201,47 +190,4 @@ function lineOf(item: OwnItem, { call, decision, repeat }: PlannedRow): string {
   // out, because the first call has carried it out.
   if (repeat > 0) return withKey(text, keyIn(repeat, key));
   return hasOtherKey ? withKey(text, key, { replaces: given }) : text;
-}
-
-/** Names the changed rows whose earlier call still waits, and so is sent too. */
-function followerNotes({ submission: { calls }, known, options, rowAt }: Comparison): Sentence[] {
-  const rows = noRows();
-  for (let index = 0; index < known.rows.count && known.rows.comparedAs !== 'GET'; index++) {
-    const { call, decision } = rowAt(index);
-    if (decision.kind === 'changed' && decision.action === 'send' && call?.state === 'waiting')
-      addRow(rows, calls.numberOf(index));
-  }
-  if (rows.count === 0 || options.isLocal) return [];
-  const why = options.replace
-    ? sentence`${option('--replace')} cancels no call that has other headers or more members, or may have taken effect`
-    : sentence`If ${option('--replace')} is given when a changed ${calls.unit} is first sent, it cancels such a call`;
-  return [
-    sentence`${rowWords(calls.unit, rows)}: sent after an earlier call that still waits, so the API gets both. ${why}`,
-  ];
-}
-
-/**
- * Names the rows that wait behind a held or failing call to their record. A stock update is accepted, but the price
- * update before it is held until a person decides, or gets a 500 for a day. Only the user knows whether that price is
- * still wanted, so the note has the command that cancels its call.
- */
-function behindNotes({ submission: { client, calls }, known, rowAt }: Comparison): Sentence[] {
-  const { rows, stuckCalls } = known;
-  const notes: Sentence[] = [];
-  let count = 0;
-  for (let index = 0; index < rows.count && stuckCalls.size > 0; index++) {
-    const stuck = stuckCalls.get(rows.orders[index]!);
-    if (stuck === undefined) continue;
-    const { call, decision } = rowAt(index);
-    const waits = decision.action === 'send' || (call?.state === 'waiting' && call.name!.jobId !== stuck.job_id);
-    if (!waits || count++ >= maxNamed) continue;
-    const key = `'${stuck.idempotency_key}'${client!.tenant === undefined ? '' : ` --tenant ${client!.tenant}`}`;
-    const why = stuck.isHeld ? 'is held' : 'is failing';
-    const commands = `For its next step: sluice explain ${key}. If it is no longer wanted: sluice jobs cancel --idempotency-key ${key}`;
-    const step = wording(commands, `Decide or cancel the job ${stuck.job_id}`);
-    notes.push(
-      sentence`${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its URL, which ${why}. ${step}`,
-    );
-  }
-  return count > maxNamed ? [...notes, `${count - maxNamed} more ${calls.unit}s wait behind such calls`] : notes;
 }

@@ -38,11 +38,9 @@ export interface PlanSummary {
   readonly kept: RowCount;
   /** The rows that are reported and not sent, by cause. */
   readonly notSent: Partial<Record<NotSent, RowCount>>;
-  /** The indexes of the first rows that will be sent. */
-  readonly firstSent: number[];
 }
 
-const [maxRows, maxExamples] = [10, 5];
+const maxRows = 10;
 
 export function emptySummary(unit: Calls['unit']): PlanSummary {
   const kinds = { unchanged: noRows(), changed: noRows(), new: noRows() };
@@ -60,7 +58,6 @@ export function emptySummary(unit: Calls['unit']): PlanSummary {
     done,
     kept,
     notSent: {},
-    firstSent: [],
   };
 }
 
@@ -85,7 +82,6 @@ export function isOnlyPolled(decision: Decision): boolean {
 }
 
 interface CountedRow {
-  readonly index: number;
   readonly number: number;
   /** false: an earlier row is equal. */
   readonly isFirst: boolean;
@@ -93,7 +89,7 @@ interface CountedRow {
   readonly decision: Decision;
 }
 
-export function countRow(summary: PlanSummary, { index, number, isFirst, call, decision }: CountedRow): void {
+export function countRow(summary: PlanSummary, { number, isFirst, call, decision }: CountedRow): void {
   summary.rows += 1;
   addRow(summary.kinds[decision.kind], number);
   if (decision.recordsDone) addRow(summary.done, number);
@@ -118,7 +114,7 @@ export function countRow(summary: PlanSummary, { index, number, isFirst, call, d
         break;
       }
       if (decision.kind === 'unchanged') addRow(call?.state === 'waiting' ? summary.waiting : summary.resent, number);
-      if (isFirst && summary.calls++ < maxExamples) summary.firstSent.push(index);
+      if (isFirst) summary.calls += 1;
   }
 }
 
@@ -168,7 +164,13 @@ export function notSentNotes(summary: PlanSummary): Sentence[] {
   });
 }
 
-function lineAbout({ unit }: PlanSummary, group: RowCount, one: string, many: string, rest: Sentence): Sentence[] {
+export function lineAbout(
+  { unit }: Pick<Calls, 'unit'>,
+  group: RowCount,
+  one: string,
+  many: string,
+  rest: Sentence = '',
+): Sentence[] {
   return group.count === 0 ? [] : [sentence`${rowWords(unit, group)} ${group.count === 1 ? one : many}${rest}`];
 }
 

@@ -3,8 +3,7 @@
  * with `--path '/customers/{id}'`, it streams the service's calls to the same upstream and account whose paths begin
  * with `/customers/`. It stores nothing.
  */
-import { type ListedCall, SluiceError } from '../../library/index.ts';
-import { patiently } from '../../library/patience.ts';
+import type { ListedCall } from '../../library/index.ts';
 import { unlessGone } from '../expected-errors.ts';
 import { rowKeyPrefix } from './item-keys.ts';
 import type { Submission } from './submission.ts';
@@ -47,34 +46,4 @@ export function accountFilter({ upstream, partition_key }: { upstream?: string; 
 
 async function bodyOf({ client, signal }: Submission, { job_id }: ListedCall): Promise<string | null> {
   return JSON.stringify((await client.getJob(job_id, { signal }).catch(unlessGone))?.body) ?? null;
-}
-
-/** Characters in one dry run. A JSON batch has at most 16 MiB. */
-const maxCharacters = 1_000_000;
-
-/** The verdict that a submission would give each of these items. undefined: the service has refused the dry run. */
-export async function readVerdicts(
-  { client, defaults, signal }: Submission,
-  texts: readonly string[],
-): Promise<Array<string | undefined>> {
-  const verdicts: Array<string | undefined> = [];
-  const { upstream, partition_key } = defaults;
-  const start = JSON.stringify({ defaults: { upstream, partition_key } }).slice(0, -1);
-  while (verdicts.length < texts.length) {
-    const items: string[] = [];
-    for (let characters = 0; verdicts.length + items.length < texts.length;) {
-      const text = texts[verdicts.length + items.length]!;
-      characters += text.length;
-      if (items.length > 0 && characters > maxCharacters) break;
-      items.push(text);
-    }
-    const batch = `${start},"items":[${items.join(',')}]}`;
-    const response = await patiently(() => client.dryRun(batch, { signal }), { signal }).catch((error: unknown) => {
-      // The real submission will meet the same refusal, and reports it.
-      if (error instanceof SluiceError && error.status < 500) return undefined;
-      throw error;
-    });
-    verdicts.push(...items.map((_, at) => response?.items[at]?.verdict));
-  }
-  return verdicts;
 }

@@ -34,7 +34,8 @@ export class RowCalls extends CallList {
     this.rows = rows;
     this.#namesAll = namesAll;
     this.lastRepeat = new Int32Array(rows.count).fill(-1);
-    this.overwrites = new Overwrites(rows, hasFixedUrl);
+    const namesMany = rows.hasKeyColumn || rows.sharesUrl[0] === 1 || /^none$/i.test(file.options?.orderingKey ?? '');
+    this.overwrites = new Overwrites(rows, hasFixedUrl && namesMany);
     for (let index = 0; historyOf?.size && index < rows.count; index++) {
       if (historyOf.has(file.numberOf(index))) this.history.set(rows.first[index]!, []);
     }

@@ -1,7 +1,7 @@
 /**
  * Warns of rows that are not sent because an earlier run has made the same call, where the user may expect a new call.
  * If row 5 of `february.csv` equals a row of `january.csv`, the run prints
- * `row 5: answered by the run of "january.csv" on 2026-01-05 09:00 UTC`. If the row is a POST, and a later run has
+ * `row 5: not sent, but answered by the run of "january.csv" on 2026-01-05 09:00 UTC`. If the row is a POST, and a later run has
  * written to its URL, the API may have other values by now. That raises an objection.
  */
 import { quoted } from '../../../system/errors.ts';
@@ -70,7 +70,8 @@ export class OldAnswers {
       }
       const time = new Date(call.startedMs).toISOString().slice(0, 16).replace('T', ' ');
       const run = `the run ${batch?.name ? `of ${quoted(batch.name)} ` : ''}on ${time} UTC`;
-      notes.push(`${rowWords(calls.unit, rows)}: answered by ${run}${isStale ? '; the URL was written since' : ''}`);
+      const since = isStale ? '; the URL was written since' : '';
+      notes.push(`${rowWords(calls.unit, rows)}: not sent, but answered by ${run}${since}`);
     }
     return [...notes, ...this.#repeatedRows()];
   }

@@ -97,7 +97,7 @@ export class RespelledKeys {
   /** @param idWith the row's id, with another spelling of this cell */
   #findEarlier(cell: string, idWith: (spelling: string) => string): string | undefined {
     for (const form of normalForms(cell)) {
-      const position = this.#byForm.get(hashOf(form));
+      const position = this.#byForm.get(hashOf(idWith(form)));
       if (position !== undefined) return this.#earlierCells.at(position);
       if (this.#digests.size === 0) continue;
       for (const spelling of [form, ...usualSpellings(form)]) {

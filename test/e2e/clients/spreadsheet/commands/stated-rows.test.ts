@@ -208,6 +208,19 @@ for (const command of ['submit', 'run'] as const) {
   }
 }
 
+t.test('an id that has gained a column is no other spelling, but one with a respelled cell is', async (t) => {
+  const body = ['--body', '{"for":"{for}","amount":"{amount}"}'];
+  const { send, arrived } = await setup(t, 'POST', '/payments', body);
+  const both = ['--key-column', 'month', '--key-column', 'for'];
+  await send('submit', 'month,for,amount\n01,rent,400', '--key-column', 'for');
+  await arrived();
+  const next = await send('submit', 'month,for,amount\n02,rent,400', ...both, '--columns', 'new');
+  t.same([next.code, await arrived()], [0, ['/payments rent 400']]);
+  const respelled = await send('submit', 'month,for,amount\n2,rent,400', ...both, '--columns', 'new');
+  t.match(respelled.said, /"2" for "02"/);
+  t.same(await arrived(), []);
+});
+
 t.test('submit reports an edited POST that has succeeded', async (t) => {
   const { send, arrived } = await setup(t, 'POST', '/payments', ['--key-column', 'id']);
   await send('submit', 'id,amount\n1,400\n2,61');

@@ -175,7 +175,10 @@ t.test('a key depends on the request and the scope, but not on positions or cons
 t.test('rows that are equal in all columns are asked for an id', async (t) => {
   for (const body of [undefined, '{"fee":"{fee}"}']) {
     for (const file of ['ref,fee\na,5\na,5\n', '{"ref":"a","fee":5}\n{"ref":"a","fee":5}\n'])
-      t.match(await refusal(file, { path: '/pay', body }), /give each an id.*--key-column.*--merge-equal$/);
+      t.match(
+        await refusal(file, { path: '/pay', body }),
+        /give each an id.*--key-column.*--merge-equal.*skips a new payment/,
+      );
   }
   const mixed = await refusal('ref,fee\na,5\nb,5\na,5\n', { path: '/pay', body: '{"fee":"{fee}"}' });
   t.match(mixed, /^row 2 and row 3 make the same POST.*\nrow 2 and row 4 make the same POST/);

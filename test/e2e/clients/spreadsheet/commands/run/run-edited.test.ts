@@ -429,7 +429,10 @@ t.test('the plan names the run of an answer that is from another file, or older 
   const { run } = await setup(t);
   const said = async (...args: Parameters<typeof run>) => (await run(...args)).said.join('\n');
   await run('pay\n5\n', {}, 'jan.csv');
-  t.match(await said('pay\n6\n5\n', {}, 'feb.csv'), /^row 3: not sent, but answered by the run of "jan.csv" on [\d :-]+ UTC$/m);
+  t.match(
+    await said('pay\n6\n5\n', {}, 'feb.csv'),
+    /^row 3: not sent, but answered by the run of "jan.csv" on [\d :-]+ UTC$/m,
+  );
   const [get, put] = [
     { ...patch, method: 'GET' },
     { method: 'PUT', path: '/c/{id}?tier={tier}' },

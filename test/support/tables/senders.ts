@@ -120,6 +120,7 @@ async function run(folder: string, args: string[], signal?: AbortSignal, onProgr
   await rm(out, { force: true });
   const { code, stdout, stderr } = await runHere([...args, '--out', out], signal, onProgress);
   if (code === null) return { code: 2, said: stderr.replace(/\n +at .*/g, ''), reported: [], states: [] };
+  if (args.includes('--dry-run')) return { code, said: `${stderr}\n${stdout}`, reported: [], states: [] };
   const [header, ...rows] = (await readFile(out, 'utf8')).trim().split(/\r?\n/);
   const states = rows.map((row) => row.split(',')[header!.split(',').indexOf('state')]!);
   const reported = states.flatMap((state, index) => (['rejected', 'conflict', 'held'].includes(state) ? index : []));

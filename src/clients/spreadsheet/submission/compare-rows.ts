@@ -5,6 +5,7 @@
  * yesterday. With `--retry`, its decision is `retry`. Without it, the decision is `answer`: the row keeps that failure,
  * and makes no call.
  */
+import type { NotSent } from '../../../system/text-file/not-sent.ts';
 import type { Calls } from '../calls/calls.ts';
 import type { StoredCall } from './call-list.ts';
 import type { Decision } from './decide-row.ts';
@@ -73,7 +74,7 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
     ? await findUndoneRows({ ...submission, client }, own, known, options.path ?? '/')
     : new Set<number>();
   const wantedAt = unlessBlocked(decider(calls, known, undone, options), known, options);
-  const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known.rows.first, options.first);
+  const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known, options.first);
   const listedToRetry = numbersIn(options.retryHeld);
   return { submission, own, options: given, known, listObjections, listedToRetry, undone, wantedAt, rowAt };
 }
@@ -133,42 +134,57 @@ function decider(
   };
 }
 
+/** The `orderOf` the unfinished calls that these decisions neither continue nor end. Empty at a service. */
+function ordersLeftOpen(rowAt: (index: number) => PlannedRow, { rows, openOrders }: KnownCalls): Set<number> {
+  const left = new Map(openOrders);
+  for (let index = 0; index < rows.count && left.size > 0; index++) {
+    const { call, decision } = rowAt(index);
+    const isTakenOver = 'call' in decision || decision.action === 'replace' || decision.recordsDone;
+    if (isTakenOver && call?.name) left.delete(call.name.jobId);
+  }
+  return new Set(left.values());
+}
+
 /**
  * A run without a service sends only its own calls. So a row would wait for ever behind another file's unfinished call
  * with its ordering key, unless this run ends that call.
  */
 function unlessBlocked(
   rowAt: (index: number) => PlannedRow,
-  { rows, otherOpenCalls }: KnownCalls,
+  known: KnownCalls,
   { replace }: PlanOptions,
 ): typeof rowAt {
-  if (otherOpenCalls.size === 0) return rowAt;
-  const left = new Map(otherOpenCalls);
-  for (const [index, order] of rows.orders.entries()) {
-    if (rows.first[index] !== index || !left.has(order)) continue;
-    const { call, decision } = rowAt(index);
-    const isOpen = call?.isOrdered && !call.hasOwnKey && call.state !== 'succeeded' && call.state !== 'failed';
-    const isTakenOver = 'call' in decision || decision.action === 'replace' || decision.recordsDone;
-    if (isOpen && isTakenOver) left.set(order, left.get(order)! - 1);
-  }
+  const blocked = ordersLeftOpen(rowAt, known);
+  if (blocked.size === 0) return rowAt;
   return (index) => {
     const row = rowAt(index);
-    if (!isSent(row.decision) || (left.get(rows.orders[index]!) ?? 0) <= 0) return row;
+    // A job keeps its ordering key, whatever this command states.
+    const ofJob = 'call' in row.decision && row.call!.name ? known.openOrders.get(row.call!.name.jobId) : undefined;
+    if (!isSent(row.decision) || !blocked.has(ofJob ?? known.rows.orders[index]!)) return row;
     const isOwn = row.decision.action === 'send' && row.call?.state === 'waiting';
-    const why = isOwn ? whyOwnCallStays(row.call!, { replace }) : 'behind';
-    return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why } };
+    return reported(row, isOwn ? whyOwnCallStays(row.call!, { replace }) : 'behind');
   };
 }
 
 /** Leaves the rows that need more than the first `maxCalls` calls to a later run. */
-function limited(rowAt: (index: number) => PlannedRow, firstEqual: Uint32Array, maxCalls: number): typeof rowAt {
+function limited(rowAt: (index: number) => PlannedRow, known: KnownCalls, maxCalls: number): typeof rowAt {
+  const { first: firstEqual, orders } = known.rows;
   let end = 0;
   for (let calls = 0; end < firstEqual.length && calls < maxCalls; end++) {
     if (firstEqual[end] === end && isSent(rowAt(end).decision)) calls += 1;
   }
-  return (index) => {
+  const limitedAt = (index: number) => {
     const row = rowAt(index);
-    if (firstEqual[index]! < end || !isSent(row.decision)) return row;
-    return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why: 'later' } };
+    return firstEqual[index]! < end || !isSent(row.decision) ? row : reported(row, 'later');
   };
+  // A new call would wait behind the unfinished calls of the rows that are left out.
+  const blocked = ordersLeftOpen(limitedAt, known);
+  return (index) => {
+    const row = limitedAt(index);
+    return row.decision.action === 'send' && blocked.has(orders[index]!) ? reported(row, 'behind') : row;
+  };
+}
+
+function reported(row: PlannedRow, why: NotSent): PlannedRow {
+  return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why } };
 }

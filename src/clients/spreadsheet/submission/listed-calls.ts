@@ -49,8 +49,8 @@ export function emptyClues(rows: RowIndex, file: Calls, writes: LaterWrites | un
     batchIds: new Map<number, string>(),
     /** By `orderOf` its ordering key: the held or failing call that keeps the later calls of its record waiting. */
     stuckCalls: new Map<number, { job_id: string; idempotency_key: string; isHeld: boolean }>(),
-    /** Only without a service, by `orderOf` their ordering key: how many unfinished calls no row has as its own. */
-    otherOpenCalls: new Map<number, number>(),
+    /** Only without a service, by job id: the `orderOf` each unfinished call that has an ordering key. */
+    openOrders: new Map<string, number>(),
     /** Only with a `key`: the hashes of the ids of the jobs without an ordering key. */
     unorderedJobs: new HashIndex(),
     /** Only with a `key`: by the id of a job, the idempotency key of the job that it has replaced. */
@@ -92,8 +92,8 @@ export async function listByPath(
       if (options.key && !call.hasOrderingKey) clues.unorderedJobs.set(hashOf(listed.job_id));
       if (options.key && listed.replaced_by) clues.replacedKeys.set(listed.replaced_by, listed.idempotency_key);
       const write = writeOf(listed, key, call, options);
-      const blocks = listsAll && found.is !== 'equal' && (write.isOpen || (call.state === 'held' && !call.isDismissed));
-      if (blocks) clues.otherOpenCalls.set(write.order, (clues.otherOpenCalls.get(write.order) ?? 0) + 1);
+      const isUnfinished = write.isOpen || (call.state === 'held' && !call.isDismissed);
+      if (options.isLocal && isUnfinished && write.order !== 0) clues.openOrders.set(listed.job_id, write.order);
       if (listed.method !== 'GET') noteWrite(write, found, kept, clues, options);
       if (found.is === 'irrelevant') return;
       if ('row' in found) Object.assign(call, differences(write, found, kept));

@@ -248,3 +248,23 @@ for (const [options, settings] of [
     t.same(await arrived(), []);
   });
 }
+
+t.test('without a service, no row waits behind a call that the run does not send', async (t) => {
+  const { api, applied, faults, sending } = await setup(t, 'POST', '/messages', ['--key-column', 'id']);
+  const [run, stop, order] = [await localRuns(t, api.url), new AbortController(), ['--ordering-key', 'room']];
+  faults.set('one', 429);
+  const begun = run(sending('id,text\n1,one\n2,two', ...order), stop.signal);
+  await eventually('the first call', () => api.seen.length > 0);
+  stop.abort();
+  await begun;
+  faults.clear();
+  const plan = async (csv: string, ...more: string[]) => {
+    const { said } = await run(sending(csv, ...more, '--dry-run'));
+    return /; (\d+) calls?/.exec(said)?.[1];
+  };
+  t.equal(await plan('id,text\n0,zero\n1,one\n2,two', ...order, '--first', '1'), '0', 'a new row, with --first');
+  t.equal(await plan('id,text\n1,one\n2,two', ...order, '--first', '1'), '1', 'the first waiting row can leave');
+  t.equal(await plan('id,text\n1,uno\n2,two'), '0', 'the waiting calls keep their key without the option');
+  t.equal((await run(sending('id,text\n1,uno\n2,two', '--replace'))).code, 0);
+  t.same(applied.toSorted(), ['/messages 1 uno', '/messages 2 two']);
+});

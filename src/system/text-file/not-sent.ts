@@ -56,7 +56,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   behind: {
     state: 'rejected',
     cause: 'an earlier call to its record can still be sent, and could overwrite it',
-    remedy: sentence`Send the table again when that call has ended${wording('. If it is held or has failed, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ', or is cancelled or dismissed')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first', '')}`,
+    remedy: sentence`Send the table again when that call has ended${wording('. If it is held or has failed, find its key with "sluice failures BATCH" for the earlier batch, and give up its values with "sluice job dismiss KEY"; a retry would write them', ', or is cancelled or dismissed')}. If the calls add values and overwrite none, say so with ${option('--same-url')} send${wording('. Without a service, run the earlier table first, or pass its call with "run --again", which sends every row anew', '')}`,
   },
   reshaped: {
     state: 'rejected',
@@ -66,7 +66,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   rekeyed: {
     state: 'rejected',
     cause: 'the same POST was sent under another id, or without one',
-    remedy: sentence`If these are new records, such as next month's equal rents, add ${option('--columns')} new. If they are the same rows under new ids, keep ${option('--columns')} same in the command`,
+    remedy: sentence`If these are new records, such as next month's equal rents, add ${option('--columns')} new. If they were sent already, remove them, or go on with the earlier ${option('--key-column')} or ${option('--merge-equal')}`,
   },
   respelled: {
     state: 'rejected',

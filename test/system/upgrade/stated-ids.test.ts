@@ -92,8 +92,8 @@ t.test('a local run repeats no POST of 4.1.0', needsCommit(release), async (t) =
     t.same(sent(), [], titleOf(statement), { stderr });
   }
   const { file, out } = write(`${withReceipts}r3,tax,9\n`);
-  const { code } = await runHere([file, ...out, ...target, '--key-column', 'receipt', '--columns', 'same']);
-  t.same([code, sent()], [0, ['/payments r3 tax 9']], 'a new row is sent');
+  const { code } = await runHere([file, ...out, ...target, '--key-column', 'receipt']);
+  t.same([code, sent()], [1, ['/payments r3 tax 9']], 'a new row is sent, and the old ones are reported');
 });
 
 t.test('no client repeats a POST of 4.1.0 at a service', needsCommit(release), async (t) => {

@@ -87,7 +87,7 @@ export function fileOptions(command: Command): Command {
 }
 
 const columnsHelp =
-  'a POST differs from an earlier one only by its id, by added or removed columns, or by 12.5 for 12.50. same: do not send it again; new: send it as a new row';
+  'a row differs from its earlier call only by added or removed columns, or by 12.5 for 12.50. same: do not send it again; new: send it as a new row, also a POST that was sent under another id';
 const undoneHelp = "a later call has undone a row's POST or DELETE. send: repeat the row; keep: leave it unsent";
 
 export function rowOptions(command: Command): Command {

@@ -15,7 +15,6 @@ import { unlessForbidden } from '../expected-errors.ts';
 import { type Objection, ObjectionRows } from '../objections/objection.ts';
 import type { PlanOptions } from '../submission/compare-rows.ts';
 import { planSubmission } from '../submission/plan-submission.ts';
-import { notSentNotes } from '../submission/plan-summary.ts';
 import { accountFilter } from '../submission/read-calls.ts';
 import {
   comparedMethod,
@@ -34,7 +33,7 @@ export interface SubmitPlan {
   /** The same lines have the same key, so that the command can continue its batch. undefined: a new batch. */
   readonly idempotencyKey: string | undefined;
   readonly objections: readonly Objection[];
-  /** About the rows that are not sent, or that wait behind an earlier call. */
+  /** About the rows that wait behind an earlier call. */
   readonly notes?: readonly Sentence[];
 }
 
@@ -85,7 +84,7 @@ async function planWrites(submission: PlannedSubmission, options: Options): Prom
   const own: OwnKeys = { items: () => keyedItems(calls.items(), defaults), changed: 'none' };
   const given = { ...options, name: result ? undefined : options.name, dryRun: false, isSubmit: true };
   const planned = await planSubmission({ ...submission, calls }, own, given);
-  const plan = { ...planned, notes: [...notSentNotes(planned.summary), ...planned.behindNotes] };
+  const plan = { ...planned, notes: planned.behindNotes };
   if (key !== undefined) {
     return {
       ...plan,

@@ -68,7 +68,7 @@ export interface RowOptions {
   readonly held?: 'retry' | 'done' | undefined;
   /** `--replace`: a changed row cancels its waiting call, or replaces its failed update. */
   readonly replace?: boolean | undefined;
-  /** `--columns`: whether a reshaped or rekeyed row is the same row as before, or a new one. */
+  /** `--columns`. `new`: a reshaped or rekeyed row is a new row. `same`: a reshaped row is the same as before. */
   readonly columns?: 'same' | 'new' | undefined;
   /** Set by `sluice submit`, which takes no verdict. So an update follows its held call, instead of asking for one. */
   readonly isSubmit?: boolean | undefined;
@@ -95,18 +95,15 @@ export type Decision = Action & { readonly kind: Kind; readonly objectsToSpellin
 export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
   if (call === undefined) return { kind: 'new', action: 'send' };
-  // Such a call only looks like the row's. So it neither answers the row nor gives way to it, unless the user says so.
-  if (isAlike(call) && options.columns !== 'same') {
+  // Such a call only looks like the row's. It answers the row only if the user says so, and never if the ids differ:
+  // a script keeps `--columns same` for good, and would then skip each equal payment.
+  if (call.match === 'rekeyed' || (call.match === 'reshaped' && !call.hasKeyCell && options.columns !== 'same')) {
     const isNew = options.columns === 'new' || options.again || hadNoEffect(call);
     return isNew ? { kind: 'new', action: 'send' } : { kind: 'changed', action: 'report', why: whyNoPost(call) };
   }
   const kind = !row.hasNewerCall && !isStranded(row, call) && isUnchanged(call, options) ? 'unchanged' : 'changed';
   if (options.again) return { kind, ...decideAgain(row, call, kind, options) };
   return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
-}
-
-function isAlike({ match, hasKeyCell }: KnownCall): boolean {
-  return match === 'rekeyed' || (match === 'reshaped' && !hasKeyCell);
 }
 
 /**

@@ -154,7 +154,7 @@ export function planNotes(summary: PlanSummary): Sentence[] {
 }
 
 /** One line for each reason why rows are reported, with its remedy. */
-export function notSentNotes(summary: PlanSummary): Sentence[] {
+function notSentNotes(summary: PlanSummary): Sentence[] {
   return Object.entries(summary.notSent).flatMap(([why, group]) => {
     // The run has a separate warning for these two causes, which names the rows.
     if (why === 'respelled' || why === 'unfiltered') return [];

@@ -52,11 +52,11 @@ function guardUnfiltered(decision: Decision, { isUnfiltered }: GuardedRow): Deci
 }
 
 /** The earlier call stays if it may be for another store, or if a replacement would drop a write or pass a later call. */
-function guardReplacement(decision: Decision, row: GuardedRow, { held }: GuardOptions): Decision {
+function guardReplacement(decision: Decision, row: GuardedRow, { held, isLocal }: GuardOptions): Decision {
   if (row.call === undefined) return decision;
   const { state, match, writesMore, hasOtherHeaders, hasUnknownHeaders, isOrdered, isOvertaken } = row.call;
   const advisesReplace = decision.action === 'report' && decision.why === 'waiting';
-  if (advisesReplace && (hasOtherHeaders || hasUnknownHeaders)) return { ...decision, why: 'headers' };
+  if (advisesReplace && ((hasOtherHeaders && !isLocal) || hasUnknownHeaders)) return { ...decision, why: 'headers' };
   if (decision.action !== 'replace') return decision;
   const isPost = row.method === 'POST';
   // The user has asked to send this very POST again, perhaps because a header was wrong.
@@ -65,7 +65,8 @@ function guardReplacement(decision: Decision, row: GuardedRow, { held }: GuardOp
   // A replacement has the position of the job that it replaces.
   const wouldPass = isOvertaken || (isOrdered && row.hasNewerCall);
   if (!mayBeOfOtherStore && !writesMore && !wouldPass) return decision;
-  const isUnclear = state === 'waiting' && mayBeOfOtherStore && (isPost || hasUnknownHeaders);
+  // Without a service, that POST leaves only if its own file runs again, and no command could cancel it.
+  const isUnclear = state === 'waiting' && mayBeOfOtherStore && ((isPost && !isLocal) || hasUnknownHeaders);
   return isUnclear ? { ...decision, action: 'report', why: 'headers' } : { ...decision, action: 'send' };
 }
 

@@ -34,7 +34,6 @@ export class StrayPosts {
   readonly #hasNestedCells: boolean;
   readonly #hasTemplate: boolean;
   readonly #isTable: boolean;
-  readonly #keepsFailures: boolean;
   /** The stray calls. `#byCommonCells` and `#byRequest` map a hash to a position ("slot") in this list. */
   readonly #calls = new CallList();
   readonly #byCommonCells = new HashIndex();
@@ -52,7 +51,6 @@ export class StrayPosts {
     const hasFixedMembers = rows.shapes.length === 1 && calls.options?.empty !== 'omit';
     const ignoresColumns = method !== 'GET' && columns === 'same' && hasFixedMembers;
     this.#isTable = calls.kind === 'table';
-    this.#keepsFailures = columns === 'same';
     this.areSought = method === 'POST' || (this.#isTable && ignoresColumns);
     this.#rows = rows;
     this.#hasTemplate = calls.options?.body !== undefined;
@@ -65,8 +63,7 @@ export class StrayPosts {
     const { path, body_json, in_named_batch, has_headers } = listed;
     // A row still makes the same request, so only the id has changed.
     if (this.#rows.hasRequest(request)) {
-      const counts = this.#rows.comparedAs === 'POST' && (this.#keepsFailures || !hadNoEffect(call));
-      if (counts) this.#keepIfBetter(this.#byRequest, [request], call);
+      if (this.#rows.comparedAs === 'POST' && !hadNoEffect(call)) this.#keepIfBetter(this.#byRequest, [request], call);
       return;
     }
     // Otherwise the columns may have changed, or a spreadsheet may have saved the cells in another form.
@@ -117,8 +114,11 @@ export class StrayPosts {
       }
     }
     // A file has one order. After `2027-01-02` was sent, one of the rows `1/2/2027` and `2/1/2027` is a new payment.
-    for (const [index, slot] of likelier(monthFirst, dayFirst))
-      known.set(index, { ...this.#take(slot), match: 'reshaped' });
+    for (const [index, slot] of likelier(monthFirst, dayFirst)) {
+      const call = this.#take(slot);
+      const hasOtherId = this.#rows.comparedAs === 'POST' && this.#rows.hasKeyColumn && !call.hasKeyCell;
+      known.set(index, { ...call, match: hasOtherId ? 'rekeyed' : 'reshaped' });
+    }
   }
 
   /** Pairs each row without a call with a stray call that has the same request. */
@@ -127,7 +127,7 @@ export class StrayPosts {
     for (let index = 0; this.#byRequest.size > 0 && index < count; index++) {
       const slot = this.#byRequest.get(requests[index]!);
       if (slot === undefined || first[index] !== index || known.get(index) || isLeftOut(index)) continue;
-      known.set(index, { ...this.#take(slot), match: 'rekeyed' });
+      known.set(index, { ...this.#calls.get(slot)!, match: 'rekeyed' });
     }
   }
 

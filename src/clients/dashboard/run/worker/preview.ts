@@ -106,9 +106,9 @@ function columnObjections({ notSent }: PlanSummary): Objection[] {
   return (['reshaped', 'rekeyed'] as const).flatMap((why) => {
     const [rows, { cause, remedy }] = [notSent[why], notSentWords[why]];
     if (rows === undefined) return [];
-    const example = why === 'rekeyed' ? '. Next month’s equal rents, for example, are new rows' : '';
-    const values = ['same', 'new'];
-    return { ...rows, cause: sentence`${cause}${example}`, remedy, option: { name: 'columns', values } };
+    if (why === 'reshaped') return { ...rows, cause, remedy, option: { name: 'columns', values: ['same', 'new'] } };
+    const example = sentence`${cause}. Next month’s equal rents, for example, are new rows`;
+    return { ...rows, cause: example, remedy, option: { name: 'columns', values: ['new'] }, isWithheld: true };
   });
 }
 

@@ -268,3 +268,16 @@ t.test('without a service, no row waits behind a call that the run does not send
   t.equal((await run(sending('id,text\n1,uno\n2,two', '--replace'))).code, 0);
   t.same(applied.toSorted(), ['/messages 1 uno', '/messages 2 two']);
 });
+
+for (const [title, first] of [
+  ['another id', ['--key-column', 'id']],
+  ['no id', ['--merge-equal']],
+] as const) {
+  t.test(`--columns same does not skip a POST that equals one with ${title}`, async (t) => {
+    const { send, arrived } = await setup(t, 'POST', '/payments', ['--body', '{"for":"{for}"}']);
+    await send('submit', 'id,for\nr1,rent', ...first);
+    await arrived();
+    const { code, reported } = await send('submit', 'id,for\nr2,rent', '--key-column', 'id', '--columns', 'same');
+    t.same([code, reported], [1, [0]]);
+  });
+}

@@ -273,7 +273,7 @@ t.test(
     const first = await submit();
     t.match(first, strictly({ code: 1, stdout: /accepted 1, duplicate 0, conflict 0, rejected 3\n/ }));
     // After two seconds, a line of progress can come in between.
-    const notes = first.stderr.replace(/^ {2}\d+\/\d+ .*\n/gm, '');
+    const notes = first.stderr.replace(/^ +\d+ +of \d+ .*\n/gm, '');
     t.match(notes, /^line 2 \(k-1\) rejected: unknown_upstream: upstream: .*\n… and 2 more lines alike\n/);
     t.notMatch(first.stderr, /first submission/);
     await intake.putUpstream('later');

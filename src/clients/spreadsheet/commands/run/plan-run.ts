@@ -36,7 +36,6 @@ import { isLocal, type RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
 import { isPlainFile, replaceFile } from './replace-file.ts';
-import type { Report } from './report.ts';
 import type { Connection, Target } from './target.ts';
 
 export interface Planning {
@@ -112,7 +111,7 @@ async function packedCallsOf({ defaults, target, signal }: Planning, sending: Ca
 }
 
 /** The entry for `--dry-run`. */
-export async function dryRun(planning: Planning): Promise<Report> {
+export async function dryRun(planning: Planning): Promise<{ exitCode: number; result: string[] }> {
   const { defaults, target, signal } = planning;
   const { calls, plan, known } = await compareWithoutChanges(planning);
   const sending = known?.sending ?? plan.sending();

@@ -95,12 +95,9 @@ export function syncOptions(command: Command): Command {
     .option('--json', 'write the result as JSON to stdout');
   const { options } = clientCommand(fileOptions(command));
   const shared = (name: string): Option => options.find((option) => option.name() === name)!;
-  shared('key-column')
-    .makeOptionMandatory()
-    .argParser((column, earlier) => {
-      if (earlier !== undefined) throw new InvalidArgumentError('A sync has one key column.');
-      return column;
-    }).description = 'the column that identifies a row';
+  // A sync has one key column, so the last one counts.
+  const keyColumn = shared('key-column').argParser((column) => column);
+  keyColumn.makeOptionMandatory().description = 'the column that identifies a row';
   shared('body').description = 'body of a create: JSON template with {column}, or @file (default: all columns)';
   shared('dry-run').description = 'read --list, and print the plan and its first requests; change nothing';
   // These two options are about equal rows. Each row of a sync has its own key, so no two are equal.

@@ -270,7 +270,7 @@ for (const id of [['--merge-equal'], ['--key-column', 'mail']]) {
     await submit(exported);
     const second = await submit(resaved, ['--yes']);
     t.same([second.code, second.sent], [1, [mended]]);
-    t.match(second, strictly({ stderr: asksForColumns }));
+    t.match(second.stderr, /row 2 is not sent, .* 12\.5 for 12\.50.*--columns same.*--columns new.*\n… and 1 more row/);
     const same = await submit(resaved, ['--columns', 'same', '--json']);
     t.same([same.code, same.sent], [0, []]);
     const again = await submit(resaved, ['--columns', 'same', '--json']);

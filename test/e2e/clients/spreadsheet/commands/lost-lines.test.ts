@@ -73,7 +73,7 @@ async function setup(t: Test) {
     batches,
     calls,
     async run(url: string, more: RunOptions = {}, signal = ended.signal) {
-      const options = { url, upstream, path: '/c', out, ...more };
+      const options = { url, upstream, path: '/c', mergeEqual: true, out, ...more };
       try {
         const { exitCode, result } = await runFile(input, options, view, signal);
         return { exitCode, words: result.join('\n') };
@@ -83,7 +83,7 @@ async function setup(t: Test) {
       }
     },
     submit: (url: string, ...args: string[]) =>
-      startProgram(t, ['submit', '--url', url, '--upstream', upstream, '--path', '/c', ...args]),
+      startProgram(t, ['submit', '--url', url, '--upstream', upstream, '--path', '/c', '--merge-equal', ...args]),
     items: (more: (n: number) => object = (n) => ({ idempotency_key: `${upstream}-${n}` })) =>
       numbers.map((n) => `${JSON.stringify({ ...more(n), body: { n } })}\n`).join(''),
     async sentEachOnce() {
@@ -232,7 +232,9 @@ t.test('a key that cannot read the batch with the gap starts no new one by itsel
   const { url } = await droppingProxy(t, baseUrl, middle);
   const input = join(t.testdir({ in: table }), 'in');
   const submit = (...more: string[]) =>
-    startProgram(t, ['submit', input, '--url', url, '--upstream', 'api', '--path', '/c', ...more], { env }).ended;
+    startProgram(t, ['submit', input, '--url', url, '--upstream', 'api', '--path', '/c', '--merge-equal', ...more], {
+      env,
+    }).ended;
   t.equal((await submit()).code, 3);
   const second = await submit();
   t.match(second, strictly({ code: 4, stderr: /cannot read it/ }));

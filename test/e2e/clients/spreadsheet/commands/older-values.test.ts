@@ -283,7 +283,10 @@ t.test('submit sends each header, and the new URL of a key cell when its earlier
     t.equal((await submit(price(value), '--header', `X-Shop: ${shop}`)).code, 0);
   const line = (id: number) => submit(`line,id\n1,${id}\n`, '--key-column', 'line');
   t.equal((await line(2)).code, 0);
-  t.match(await line(3), strictly({ code: 1, stderr: /row 2 was edited and is not sent.*--replace/ }));
+  t.match(
+    await line(3),
+    strictly({ code: 1, stderr: /row 2 is not sent, because the call before the edit.*--replace/ }),
+  );
   await finish();
   t.equal((await line(3)).code, 0);
   await finish();

@@ -148,7 +148,7 @@ t.test('no client repeats a POST of 4.1.0 at a service', needsCommit(release), a
     'same',
   ]);
   await drain();
-  t.same([code, sent()], [0, ['/payments r3 tax 9']], 'a new row is sent');
+  t.same([code, sent()], [1, ['/payments r3 tax 9']], 'a new row is sent, and the old ones are reported');
 });
 
 /** Tables whose ordering keys differ in this version, if the user adds the option `order` that a refusal asks for. */

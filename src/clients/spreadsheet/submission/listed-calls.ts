@@ -112,7 +112,7 @@ function offerReplacement(replacement: Replacement, found: Found, kept: RowCalls
   const [{ last, equalRows }, { rows }] = [replacement, kept];
   const write = writeOf(last, undefined, storedCall(last, 0, options.isSubmit), options);
   const own = 'row' in found ? found.row : undefined;
-  const others = rows.comparedAs === 'POST' && found.is !== 'irrelevant' ? equalRows : [];
+  const others = (rows.comparedAs === 'POST' || options.sameUrl) && found.is !== 'irrelevant' ? equalRows : [];
   for (const row of new Set([...(own === undefined ? [] : [own]), ...others.map((index) => rows.first[index]!)])) {
     // The service does not show headers, so rows with header cells only look like the replacement.
     const isEqual = equalRows.includes(row) && !file.hasHeaderCells && (row === own || !rows.hasKeyColumn);

@@ -60,7 +60,11 @@ export class Replacements {
         continue;
       }
       const filter = { ...accountFilter(job), key_prefix: job.idempotency_key };
-      for await (const listed of client.listCalls(filter, { signal })) if (listed.job_id === id) return listed;
+      // The list lacks the body of a PUT that has succeeded.
+      const body = job.body == null ? null : JSON.stringify(job.body);
+      for await (const listed of client.listCalls(filter, { signal })) {
+        if (listed.job_id === id) return { ...listed, body_json: listed.body_json ?? body };
+      }
       break;
     }
     return undefined;
